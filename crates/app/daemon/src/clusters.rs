@@ -78,7 +78,7 @@ fn member_config(directive: &DockerClusterSettings) -> Option<cluster::ClusterCo
     let host_ips = &directive.docker.host.addresses;
     directive
         .cluster
-        .member(|| node_name(Some(directive)), host_ips)
+        .member(node_name(Some(directive)), host_ips)
 }
 
 /// Returns the running member for a directive, or `None` if the directive has no clustering or its

@@ -75,19 +75,15 @@ impl ClusterOptions {
             .unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED))
     }
 
-    /// Returns the configuration of the member, with the defaults that depend on the host filled
-    /// in, or `None` if clustering is disabled. `host_ips` are the configured host addresses.
-    pub fn member(
-        &self,
-        host_name: impl FnOnce() -> String,
-        host_ips: &[IpAddr],
-    ) -> Option<ClusterConfig> {
+    /// Returns the configuration of the member called `name`, or `None` if clustering is disabled.
+    /// `host_ips` are the configured host addresses.
+    pub fn member(&self, name: String, host_ips: &[IpAddr]) -> Option<ClusterConfig> {
         let seeds = self.seeds.iter().map(|seed| SeedAddress {
             host: seed.host.clone(),
             port: seed.port.unwrap_or(self.port),
         });
         self.enabled.then(|| ClusterConfig {
-            name: self.node_name.clone().unwrap_or_else(host_name),
+            name,
             bind: SocketAddr::new(self.bind_ip(), self.port),
             is_bind_configured: self.bind_address.is_some(),
             advertise: self.advertise,

@@ -52,6 +52,9 @@ pub use metrics::ClusterMetrics;
 pub use portolan_replication::{
     HOLD_LIMIT, MemberState, MemberStatus, ReplicationRules, ZoneVersion,
 };
-pub use problems::MEMBER_ABSENT;
+pub use problems::{
+    MEMBER_ABSENT, MEMBER_FAILED, MEMBER_LACKS_SETTINGS, OUT_OF_SYNC, SETTINGS_DIFFER,
+    SETTINGS_NOT_SHARED,
+};
 pub use start_error::ClusterStartError;
 pub use versions::ZoneVersionExchange;

@@ -5,7 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use portolan_problems::{Problem, ProblemKind};
 use portolan_proto::Name;
-use portolan_replication::{HOLD_LIMIT, MemberId, OUTSIDE_ZONES};
+use portolan_replication::{HOLD_LIMIT, MemberId, RecordRejection};
 
 use crate::config::SeedAddress;
 use crate::gossip::PeerMismatch;
@@ -13,10 +13,13 @@ use crate::known_hosts::KnownHost;
 use crate::start_error::ClusterStartError;
 
 pub(crate) const ALONE: ProblemKind = ProblemKind::critical("alone");
-pub(crate) const MEMBER_FAILED: ProblemKind = ProblemKind::critical("member_failed");
-pub(crate) const OUT_OF_SYNC: ProblemKind = ProblemKind::critical("member_out_of_sync");
+/// The problem of an unreachable member.
+pub const MEMBER_FAILED: ProblemKind = ProblemKind::critical("member_failed");
+/// The problem of a member whose names differ.
+pub const OUT_OF_SYNC: ProblemKind = ProblemKind::critical("member_out_of_sync");
 
-pub(crate) const SETTINGS_DIFFER: ProblemKind = ProblemKind::warning("settings_differ");
+/// The problem of a member whose settings differ.
+pub const SETTINGS_DIFFER: ProblemKind = ProblemKind::warning("settings_differ");
 
 pub(crate) const MEMBER_REFUSED: ProblemKind = ProblemKind::warning("member_refused");
 pub(crate) const NAME_CLASH: ProblemKind = ProblemKind::warning("name_clash");
@@ -26,8 +29,10 @@ pub(crate) const DISCOVERY_FAILS: ProblemKind = ProblemKind::warning("discovery_
 pub(crate) const SECRET_NOT_APPLIED: ProblemKind =
     ProblemKind::warning("cluster_secret_not_applied");
 pub(crate) const RECORD_LIMIT: ProblemKind = ProblemKind::warning("cluster_record_limit");
-pub(crate) const MEMBER_LACKS_SETTINGS: ProblemKind = ProblemKind::warning("member_lacks_settings");
-pub(crate) const SETTINGS_NOT_SHARED: ProblemKind = ProblemKind::warning("settings_not_shared");
+/// The problem of a member that lacks the settings.
+pub const MEMBER_LACKS_SETTINGS: ProblemKind = ProblemKind::warning("member_lacks_settings");
+/// The problem of settings that are not shared with the members.
+pub const SETTINGS_NOT_SHARED: ProblemKind = ProblemKind::warning("settings_not_shared");
 pub(crate) const RECORDS_IGNORED: ProblemKind = ProblemKind::notice("member_records_ignored");
 pub(crate) const SERVICE_CLASH: ProblemKind = ProblemKind::notice("cluster_service_clash");
 pub(crate) const MEMBER_INDIRECT: ProblemKind = ProblemKind::info("member_indirect");
@@ -427,10 +432,15 @@ pub(crate) fn too_many_desired_records(member: &MemberId) -> Problem {
         .with_remedy(RAISE_LIMIT)
 }
 
-pub(crate) fn records_ignored(member: &MemberId, records: usize, reason: &str) -> Problem {
+pub(crate) fn records_ignored(
+    member: &MemberId,
+    records: usize,
+    rejection: RecordRejection,
+) -> Problem {
     let name = member.name();
-    let remedy = match reason {
-        OUTSIDE_ZONES => {
+    let reason = rejection.as_str();
+    let remedy = match rejection {
+        RecordRejection::OutsideAllowedZones => {
             format!("Add their zones to cluster_allowed_zones, or remove the names on {name}.")
         }
         _ => format!("Correct or remove the names on {name}."),

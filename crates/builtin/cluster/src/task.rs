@@ -213,7 +213,11 @@ impl ClusterTask {
             }
 
             // Check the timers after every input, so that a flood of messages cannot starve them.
-            if self.replication.due().is_some_and(|due| due <= now()) {
+            if self
+                .replication
+                .next_deadline()
+                .is_some_and(|due| due <= now())
+            {
                 let actions = self.replication.tick(now());
                 self.perform(actions).await;
             }
@@ -231,7 +235,7 @@ impl ClusterTask {
 
     /// Returns the time of the next timer.
     fn next_deadline(&self) -> Instant {
-        let replication = self.replication.due().map(Instant::from_std);
+        let replication = self.replication.next_deadline().map(Instant::from_std);
         let start = (!self.start.is_over).then(|| Instant::now() + QUIET_PERIOD);
         let refresh = self.is_dirty.then(|| self.refreshed_at + REFRESH_INTERVAL);
         let idle = Instant::now() + ROSTER_INTERVAL;
@@ -259,11 +263,11 @@ impl ClusterTask {
             gossip::GossipEvent::Joined(id, address, features) => {
                 self.start.last_change = Instant::now();
                 self.search.scheduler.on_joined(address);
-                let actions = self.replication.joined(id, address, features, now());
+                let actions = self.replication.member_joined(id, address, features, now());
                 self.perform(actions).await;
             }
             gossip::GossipEvent::Left(id) => {
-                let actions = self.replication.left(id, now());
+                let actions = self.replication.member_left(id, now());
                 self.perform(actions).await;
             }
             gossip::GossipEvent::Message(octets) | gossip::GossipEvent::Exchange(octets) => {
@@ -346,7 +350,7 @@ impl ClusterTask {
     /// Reconciles with the full member list and runs the other once-per-second work.
     async fn on_roster(&mut self) {
         let online = self.gossip.online().await;
-        let actions = self.replication.roster(&online, now());
+        let actions = self.replication.reconcile_roster(&online, now());
         self.perform(actions).await;
         self.notice_reporter.count_drops(self.gossip.drop_counts());
         self.report_records();
@@ -373,9 +377,10 @@ impl ClusterTask {
     fn refresh(&mut self) {
         self.refreshed_at = Instant::now();
         self.is_dirty = false;
-        self.exchange.store(Arc::new(self.replication.exchange()));
+        self.exchange
+            .store(Arc::new(self.replication.exchange_digest()));
 
-        let views = self.replication.views(now());
+        let views = self.replication.member_statuses(now());
         self.notice_reporter.gauges.set_members(&views);
         self.report_membership(&views);
         self.update_roster(&views);

@@ -39,6 +39,7 @@ pub use naming::pattern::NamePatternConfig;
 pub use reports::container_match::{ContainerMatchReason, ContainerNameMatch};
 pub use reports::linger::Linger;
 pub use reports::missing_name::MissingName;
+pub use reports::problems::DOCKER_AWAY;
 pub use reports::summary::{ContainerState, SummaryCache, WebPort, WorkloadSummary};
 pub use snapshot::{ContainerPort, EngineSnapshot};
 pub use source::DockerHandle;

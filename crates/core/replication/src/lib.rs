@@ -32,7 +32,7 @@ pub use state::{
     ActiveRecord, HOST_PROBE_INTERVAL, HostResponse, LocalRecordChange, MAX_GOSSIP, MAX_MEMBERS,
     MemberReplicationStatus, OutgoingMessage, OwnDesiredRecords, RecordRejectionCounts,
     RecordWithdrawalReason, RemoteRecordChange, ReplicationActions, ReplicationNotice,
-    ReplicationState, TOO_MANY_RECORDS,
+    ReplicationState,
 };
-pub use validate::OUTSIDE_ZONES;
+pub use validate::RecordRejection;
 pub use wire::ZoneVersion;

@@ -87,7 +87,6 @@ pub use model::{
     ActiveRecord, LocalRecordChange, MemberReplicationStatus, OutgoingMessage,
     RecordWithdrawalReason, RemoteRecordChange, ReplicationActions, ReplicationNotice,
 };
-pub use rounds::TOO_MANY_RECORDS;
 pub use serve::RecordRejectionCounts;
 
 /// Maximum size of a gossip message in octets. With the overhead of memberlist and AES it fits into
@@ -177,7 +176,7 @@ impl ReplicationState {
     }
 
     /// Marks the initial sync of this member's own record sources as finished.
-    pub fn complete(&mut self, now: Instant) -> ReplicationActions {
+    pub fn mark_complete(&mut self, now: Instant) -> ReplicationActions {
         let mut actions = self.begin(now);
         self.own.set_complete(now);
         self.flush(now, &mut actions);
@@ -266,12 +265,12 @@ impl ReplicationState {
 
     /// Returns our side of a push/pull exchange: a digest of the versions of all known record sets.
     /// The peer sends the same, so neither needs a reply.
-    pub fn exchange(&self) -> Bytes {
+    pub fn exchange_digest(&self) -> Bytes {
         self.full_digest()
     }
 
     /// Returns the time at which [`tick`](Self::tick) must be called next.
-    pub fn due(&self) -> Option<Instant> {
+    pub fn next_deadline(&self) -> Option<Instant> {
         let members = self.members.values().filter_map(RemoteMember::due);
         let flush = if self.has_left {
             None
@@ -297,7 +296,7 @@ impl ReplicationState {
     }
 
     /// Returns the status of all members, this one first.
-    pub fn views(&self, now: Instant) -> Vec<MemberReplicationStatus> {
+    pub fn member_statuses(&self, now: Instant) -> Vec<MemberReplicationStatus> {
         let others = self
             .members
             .iter()
@@ -359,7 +358,7 @@ impl ReplicationState {
     }
 
     /// Returns all served records of other members.
-    pub fn remote(&self) -> Vec<RemoteRecordChange> {
+    pub fn served_remote_records(&self) -> Vec<RemoteRecordChange> {
         let mut all = Vec::new();
         for (id, member) in self.members.iter().filter(|(_, member)| member.served) {
             for (key, source) in member.set.sources() {

@@ -8,14 +8,51 @@ use portolan_table::RecordRow;
 
 const REVERSE_ZONES: [&[u8]; 2] = [b"\x07in-addr\x04arpa\x00", b"\x03ip6\x04arpa\x00"];
 
-/// The reason for refusing a name that `cluster_allowed_zones` excludes.
-pub const OUTSIDE_ZONES: &str = "a name outside `allowed_zones`";
+/// The reason why records of a member are refused. Reports list the reasons in this order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum RecordRejection {
+    /// A PTR record is outside the reverse zones.
+    PtrOutsideReverseZones,
+    /// A name is in the domain `localhost`.
+    Localhost,
+    /// `cluster_allowed_zones` excludes a name.
+    OutsideAllowedZones,
+    /// The target of a record is a wildcard.
+    WildcardAsTarget,
+    /// A wildcard is directly below the root.
+    WildcardBelowRoot,
+    /// An address cannot belong to a host.
+    InvalidAddress,
+    /// A name is not a valid host name.
+    InvalidHostName,
+    /// The member's whole set exceeds the limits.
+    TooManyRecords,
+    /// A name is the root.
+    Root,
+}
+
+impl RecordRejection {
+    /// Returns what the refused records contain, for messages.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::PtrOutsideReverseZones => "a PTR outside the reverse zones",
+            Self::Localhost => "a name in the domain localhost",
+            Self::OutsideAllowedZones => "a name outside `allowed_zones`",
+            Self::WildcardAsTarget => "a wildcard as a target",
+            Self::WildcardBelowRoot => "a wildcard below the root",
+            Self::InvalidAddress => "an address that is not valid for a host",
+            Self::InvalidHostName => "an invalid host name",
+            Self::TooManyRecords => "more records than a member may have",
+            Self::Root => "the root as a name",
+        }
+    }
+}
 
 /// Checks that a member may announce `row`. The error is the reason for rejecting it.
 ///
 /// PTR records are restricted to the reverse zones: an existing name answers for all record types,
 /// so a PTR record anywhere else would hide the real records of that name.
-pub(crate) fn check(row: &RecordRow, zones: &[Name]) -> Result<(), &'static str> {
+pub(crate) fn check(row: &RecordRow, zones: &[Name]) -> Result<(), RecordRejection> {
     check_name(&row.owner)?;
     match &row.rdata {
         _ if row.is_placeholder() => {}
@@ -38,55 +75,55 @@ pub(crate) fn is_in_zones(name: &Name, zones: &[Name]) -> bool {
 }
 
 /// Checks that `name` is in one of `zones`, or outside `localhost` if there are none.
-fn check_claimable(name: &Name, zones: &[Name]) -> Result<(), &'static str> {
+fn check_claimable(name: &Name, zones: &[Name]) -> Result<(), RecordRejection> {
     if zones.is_empty() {
         // RFC 6761 §6.3: these names refer to the client itself, never to another host.
         if let Some(SensitiveNameKind::Localhost | SensitiveNameKind::BelowLocalhost) =
             SensitiveNameKind::classify(name)
         {
-            return Err("a name in the domain localhost");
+            return Err(RecordRejection::Localhost);
         }
     } else if !is_in_zones(name, zones) {
-        return Err(OUTSIDE_ZONES);
+        return Err(RecordRejection::OutsideAllowedZones);
     }
     Ok(())
 }
 
 /// Checks that the owner of a PTR record is in a reverse zone, and stands for no invalid address.
-fn check_reverse_name(owner: &Name) -> Result<(), &'static str> {
+fn check_reverse_name(owner: &Name) -> Result<(), RecordRejection> {
     if !REVERSE_ZONES
         .iter()
         .any(|zone| owner.as_wire().ends_with(zone))
     {
-        return Err("a PTR outside the reverse zones");
+        return Err(RecordRejection::PtrOutsideReverseZones);
     }
     parse_reverse_name(owner).map_or(Ok(()), check_address)
 }
 
 /// Checks that `name` is a valid host name, or a wildcard below one.
-pub(crate) fn check_name(name: &Name) -> Result<(), &'static str> {
+pub(crate) fn check_name(name: &Name) -> Result<(), RecordRejection> {
     let mut labels = name.labels();
     let Some(first) = labels.next() else {
-        return Err("the root as a name");
+        return Err(RecordRejection::Root);
     };
     if first == b"*" {
         if name.label_count() == 1 {
-            return Err("a wildcard below the root");
+            return Err(RecordRejection::WildcardBelowRoot);
         }
     } else if !is_host_label(first) {
-        return Err("an invalid host name");
+        return Err(RecordRejection::InvalidHostName);
     }
     if labels.all(is_host_label) {
         Ok(())
     } else {
-        Err("an invalid host name")
+        Err(RecordRejection::InvalidHostName)
     }
 }
 
 /// Checks that the target of a CNAME or PTR record is a valid host name and not a wildcard.
-fn check_target(name: &Name) -> Result<(), &'static str> {
+fn check_target(name: &Name) -> Result<(), RecordRejection> {
     if name.is_wildcard() {
-        return Err("a wildcard as a target");
+        return Err(RecordRejection::WildcardAsTarget);
     }
     check_name(name)
 }
@@ -99,11 +136,11 @@ fn is_host_label(label: &[u8]) -> bool {
 }
 
 /// Rejects unspecified, loopback, multicast and broadcast addresses.
-fn check_address(address: IpAddr) -> Result<(), &'static str> {
+fn check_address(address: IpAddr) -> Result<(), RecordRejection> {
     let address = address.to_canonical();
     let is_group = address.is_multicast() || address == IpAddr::V4(Ipv4Addr::BROADCAST);
     if address.is_unspecified() || address.is_loopback() || is_group {
-        return Err("an address that is not valid for a host");
+        return Err(RecordRejection::InvalidAddress);
     }
     Ok(())
 }

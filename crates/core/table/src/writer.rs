@@ -199,7 +199,7 @@ impl TableBuilderHandle {
 
     /// Tells the history of a layer which names it had before this process started. Queries see them
     /// once this returns.
-    pub async fn recall(&self, layer: TableLayerId, names: EarlierNames) {
+    pub async fn recall_earlier_names(&self, layer: TableLayerId, names: EarlierNames) {
         self.request(|done| TableBuilderCommand::Recall(layer, names, done))
             .await;
     }

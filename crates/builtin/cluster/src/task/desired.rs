@@ -102,7 +102,7 @@ impl ClusterTask {
         }
         let missing = self.hosts.known.missing().map(|host| host.id.clone());
         let actions = self.replication.set_desired(wanted, offers, missing, now);
-        let mut others = self.replication.others(now);
+        let mut others = self.replication.peer_publish_state(now);
         self.perform(actions).await;
 
         if self.is_waiting_for_seed() {

@@ -6,8 +6,8 @@ use std::net::{IpAddr, SocketAddr};
 use portolan_problems::{Problem, ProblemReporter};
 use portolan_proto::Name;
 use portolan_replication::{
-    MemberId, MemberReplicationStatus, MemberState, RecordRejectionCounts, ReplicationNotice,
-    ReplicationState, TOO_MANY_RECORDS,
+    MemberId, MemberReplicationStatus, MemberState, RecordRejection, RecordRejectionCounts,
+    ReplicationNotice, ReplicationState,
 };
 
 use super::joyride::JoyrideHosts;
@@ -76,7 +76,7 @@ impl ClusterTask {
                 ReplicationNotice::Refused {
                     member,
                     records,
-                    why: TOO_MANY_RECORDS,
+                    why: RecordRejection::TooManyRecords,
                 } => drop(health.oversized.insert(member.clone(), *records)),
                 ReplicationNotice::Refused { member, .. } => {
                     health.invalid.entry(member.clone()).or_default().counted = None;
@@ -475,7 +475,7 @@ impl ClusterHealth {
         self.invalid.retain(|id, invalid| {
             let version = replication.version_of(id);
             if version.is_none() || invalid.counted != version {
-                invalid.refusals = replication.refusals(id);
+                invalid.refusals = replication.count_invalid_records(id);
             }
             if version.is_some() {
                 invalid.counted = version;
@@ -541,7 +541,7 @@ impl ClusterHealth {
         for (id, records) in &self.oversized {
             let problem = problems::too_many_records(id, *records);
             subjects.push(problem.subject.clone());
-            self.raise_ignored(problem, id, *records, TOO_MANY_RECORDS);
+            self.raise_ignored(problem, id, *records, RecordRejection::TooManyRecords);
         }
         for id in replication.oversized_desired_sets() {
             let problem = problems::too_many_desired_records(id);
@@ -565,7 +565,7 @@ impl ClusterHealth {
     /// Reports sensitive names in the records of members, and searches only the sets that have changed.
     fn report_sensitive(&mut self, replication: &ReplicationState) {
         let mut before = std::mem::take(&mut self.sensitive);
-        for id in replication.unrestricted() {
+        for id in replication.unrestricted_members() {
             let version = replication.version_of(id);
             let searched = before
                 .remove(id)
@@ -588,12 +588,12 @@ impl ClusterHealth {
         for (id, invalid) in &self.invalid {
             for (reason, records) in &invalid.refusals {
                 let problem = if id == me {
-                    problems::records_host_local(*records, reason)
+                    problems::records_host_local(*records, reason.as_str())
                 } else {
-                    problems::records_ignored(id, *records, reason)
+                    problems::records_ignored(id, *records, *reason)
                 };
                 subjects.push(problem.subject.clone());
-                self.raise_ignored(problem, id, *records, reason);
+                self.raise_ignored(problem, id, *records, *reason);
             }
         }
         for kind in [problems::RECORDS_HOST_LOCAL, problems::RECORDS_IGNORED] {
@@ -603,14 +603,20 @@ impl ClusterHealth {
         }
     }
 
-    fn raise_ignored(&self, problem: Problem, id: &MemberId, records: usize, reason: &str) {
+    fn raise_ignored(
+        &self,
+        problem: Problem,
+        id: &MemberId,
+        records: usize,
+        reason: RecordRejection,
+    ) {
         self.reporter.raise_with(problem, |problem| {
             tracing::warn!(
                 plugin = PLUGIN,
                 member = id.name(),
                 id = id.as_str(),
                 records,
-                reason,
+                reason = reason.as_str(),
                 problem = problem.kind.code,
                 hint = problem.remedy,
                 "records of a member ignored"

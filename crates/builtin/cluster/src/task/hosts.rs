@@ -78,7 +78,7 @@ impl ClusterTask {
     /// Returns whether a host called `name` has gone. Its names may still be held after the list of hosts
     /// has lost it, as happens when it is taken out of the seeds.
     fn is_absent(&self, name: &str) -> bool {
-        let views = self.replication.views(now());
+        let views = self.replication.member_statuses(now());
         // A silent member is unreachable, but has not gone.
         let is_online = |id: &MemberId| {
             *id == self.me

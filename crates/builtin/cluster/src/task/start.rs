@@ -64,7 +64,7 @@ impl ClusterTask {
         if !self.search.discovery.is_running() {
             return false;
         }
-        let is_alone = self.replication.views(now.into_std()).len() <= 1;
+        let is_alone = self.replication.member_statuses(now.into_std()).len() <= 1;
         is_alone && now.duration_since(self.start.began) < DISCOVERY_WAIT
     }
 
@@ -73,7 +73,7 @@ impl ClusterTask {
         let settling = Arc::new(StartupCompletionGuard(self.start.settled.clone()));
         self.start.is_over = true;
         // Before the server counts as ready, so that it is not called healthy while alone.
-        self.report_membership(&self.replication.views(now.into_std()));
+        self.report_membership(&self.replication.member_statuses(now.into_std()));
         for layer in &self.tables.layers {
             drop_when_visible(layer, Arc::clone(&settling)).await;
         }

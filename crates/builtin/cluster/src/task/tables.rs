@@ -60,7 +60,7 @@ impl ClusterTask {
         let actions = self.replication.apply_local(changes, now());
         self.perform(actions).await;
         if is_complete {
-            let actions = self.replication.complete(now());
+            let actions = self.replication.mark_complete(now());
             self.perform(actions).await;
         }
     }
@@ -74,7 +74,7 @@ impl ClusterTask {
         };
         for layer in &layers {
             if !self.tables.has_layer(layer) {
-                send_to_table(layer, &self.replication.remote()).await;
+                send_to_table(layer, &self.replication.served_remote_records()).await;
             }
         }
         self.tables.layers = layers;

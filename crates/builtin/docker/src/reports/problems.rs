@@ -24,7 +24,8 @@ use crate::verdict::location::ContainerAddressProblem;
 /// The name of the directive under which Docker problems are reported.
 pub(crate) const PLUGIN: &str = "docker-cluster";
 
-pub(crate) const DOCKER_AWAY: ProblemKind = ProblemKind::critical("docker_away");
+/// The problem of an unreachable engine.
+pub const DOCKER_AWAY: ProblemKind = ProblemKind::critical("docker_away");
 pub(crate) const INSPECTION_FAILS: ProblemKind = ProblemKind::warning("inspection_fails");
 pub(crate) const NETWORKS_REFUSED: ProblemKind = ProblemKind::info("networks_refused");
 pub(crate) const SWARM_FAILS: ProblemKind = ProblemKind::warning("swarm_fails");

@@ -92,13 +92,19 @@ impl NameStore {
         let builder = self.builder.clone();
         let names = stored.names();
         if !names.is_empty() {
-            builder.recall(layer, EarlierNames::Known(names)).await;
+            builder
+                .recall_earlier_names(layer, EarlierNames::Known(names))
+                .await;
         }
         if !is_complete && let Some(rest) = uptime().and_then(|time| BOOT_TIME.checked_sub(time)) {
-            builder.recall(layer, EarlierNames::Unknown).await;
+            builder
+                .recall_earlier_names(layer, EarlierNames::Unknown)
+                .await;
             tasks.spawn(async move {
                 sleep(rest).await;
-                builder.recall(layer, EarlierNames::Known(Vec::new())).await;
+                builder
+                    .recall_earlier_names(layer, EarlierNames::Known(Vec::new()))
+                    .await;
             });
         }
         let block = self.block.borrow().clone();

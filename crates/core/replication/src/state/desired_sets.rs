@@ -217,7 +217,7 @@ impl ReplicationState {
 
     /// Returns the cluster state that this member's `publish` directives need: the records that
     /// other members want published, and the leader of each publishing job.
-    pub fn others(&self, now: Instant) -> PeerPublishState {
+    pub fn peer_publish_state(&self, now: Instant) -> PeerPublishState {
         let Some(offering_since) = self.desired_sets.offering else {
             return PeerPublishState::default();
         };

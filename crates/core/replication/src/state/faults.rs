@@ -31,7 +31,7 @@ impl ReplicationState {
     }
 
     /// Counts the records of an online member, or of this one, that fail validation.
-    pub fn refusals(&self, id: &MemberId) -> RecordRejectionCounts {
+    pub fn count_invalid_records(&self, id: &MemberId) -> RecordRejectionCounts {
         if *id == self.me {
             return self.unshared.count_invalid();
         }
@@ -53,7 +53,7 @@ impl ReplicationState {
     }
 
     /// Returns the online members that may claim any name, because no allowed zones are set.
-    pub fn unrestricted(&self) -> impl Iterator<Item = &MemberId> {
+    pub fn unrestricted_members(&self) -> impl Iterator<Item = &MemberId> {
         self.members
             .keys()
             .filter(|id| self.rules.allowed_zones.is_empty() && self.online_member(id).is_some())

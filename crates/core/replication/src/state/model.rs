@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use portolan_table::{RecordRow, SourceOrigin};
 
+use crate::RecordRejection;
 use crate::member::{MemberId, MemberState};
 use crate::wire::ZoneVersion;
 
@@ -128,7 +129,7 @@ pub enum ReplicationNotice {
         /// The number of rejected records.
         records: usize,
         /// The reason for the rejection.
-        why: &'static str,
+        why: RecordRejection,
     },
     /// The number of our own records that exceed the per-member limit has changed.
     TooMany {

@@ -33,7 +33,7 @@ const RESTART_ANNOUNCE_PERIOD: Duration = Duration::from_secs(15);
 
 impl ReplicationState {
     /// Handles a join event from the membership layer.
-    pub fn joined(
+    pub fn member_joined(
         &mut self,
         id: MemberId,
         address: SocketAddr,
@@ -48,14 +48,14 @@ impl ReplicationState {
     }
 
     /// Handles a leave or failure event from the membership layer.
-    pub fn left(&mut self, id: MemberId, now: Instant) -> ReplicationActions {
+    pub fn member_left(&mut self, id: MemberId, now: Instant) -> ReplicationActions {
         let mut actions = self.begin(now);
         self.on_left(&id, now, &mut actions);
         actions
     }
 
     /// Reconciles with the full list of online members, to correct for lost events.
-    pub fn roster(
+    pub fn reconcile_roster(
         &mut self,
         online: &[(MemberId, SocketAddr, ProtocolFeatures)],
         now: Instant,

@@ -10,10 +10,8 @@ use rand::rngs::SmallRng;
 use super::{OutgoingMessage, ReplicationActions, ReplicationNotice, ReplicationState, serve};
 use crate::features::ProtocolFeatures;
 use crate::member::MemberId;
+use crate::validate::RecordRejection;
 use crate::wire::{ClusterMessage, RecordSetRequest, RecordSetVersion};
-
-/// The reason given for refusing a member's record set that exceeds the limits.
-pub const TOO_MANY_RECORDS: &str = "more records than a member may have";
 
 /// The number of members that get a digest of record set versions with each heartbeat.
 const DIGEST_TARGETS: usize = 2;
@@ -207,7 +205,7 @@ impl ReplicationState {
         actions.notices.push(ReplicationNotice::Refused {
             member: id,
             records,
-            why: TOO_MANY_RECORDS,
+            why: RecordRejection::TooManyRecords,
         });
     }
 

@@ -10,11 +10,11 @@ use super::member::{MemberPresence, RemoteMember};
 use super::{RecordWithdrawalReason, RemoteRecordChange, ReplicationActions, ReplicationNotice};
 use crate::member::MemberId;
 use crate::rules::ReplicationRules;
-use crate::validate;
 use crate::wire::SourceRecords;
+use crate::{RecordRejection, validate};
 
 /// The number of rejected records per reason.
-pub type RecordRejectionCounts = BTreeMap<&'static str, usize>;
+pub type RecordRejectionCounts = BTreeMap<RecordRejection, usize>;
 
 /// Returns the valid rows, and counts the others in `refused`.
 pub(super) fn retain_valid(

@@ -76,7 +76,7 @@ impl ReplicationFixture {
         }
         let remote = self
             .replication
-            .remote()
+            .served_remote_records()
             .into_iter()
             .map(|change| ((change.member, change.key), change.rows));
         assert_eq!(remote.collect::<BTreeMap<_, _>>(), self.table);
@@ -95,7 +95,9 @@ impl ReplicationFixture {
         address: u8,
         features: ProtocolFeatures,
     ) -> ReplicationActions {
-        self.act(|replication, now| replication.joined(who.clone(), at(address), features, now))
+        self.act(|replication, now| {
+            replication.member_joined(who.clone(), at(address), features, now)
+        })
     }
 
     fn receive(&mut self, message: &ClusterMessage) -> ReplicationActions {
@@ -111,7 +113,7 @@ impl ReplicationFixture {
     fn advance(&mut self, millis: u64) -> ReplicationActions {
         let end = self.now + Duration::from_millis(millis);
         let mut all = ReplicationActions::default();
-        while let Some(due) = self.replication.due().filter(|due| *due <= end) {
+        while let Some(due) = self.replication.next_deadline().filter(|due| *due <= end) {
             self.now = self.now.max(due);
             let actions = self.act(ReplicationState::tick);
             let response = self.hosts;

@@ -30,7 +30,7 @@ impl UnsharedRecords {
     pub(super) fn count_invalid(&self) -> RecordRejectionCounts {
         let mut counts = RecordRejectionCounts::new();
         for (reason, records) in self.invalid.values().flatten() {
-            *counts.entry(reason).or_default() += records;
+            *counts.entry(*reason).or_default() += records;
         }
         counts
     }

@@ -152,7 +152,7 @@ impl ClusterSimulation<'_> {
             }
             let remote = process
                 .replication
-                .remote()
+                .served_remote_records()
                 .into_iter()
                 .map(|change| ((change.member, change.key), change.rows))
                 .collect();
@@ -231,7 +231,7 @@ impl ClusterSimulation<'_> {
         let process = &mut self.processes[viewer];
         let stamps = process
             .replication
-            .views(clock)
+            .member_statuses(clock)
             .into_iter()
             .map(|view| (view.id, (view.epoch, view.version)))
             .collect();

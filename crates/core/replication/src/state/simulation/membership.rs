@@ -97,7 +97,7 @@ impl ClusterSimulation<'_> {
         if !is_lost && self.bug != Some(InjectedBug::NoLeave) {
             let id = self.processes[subject].id.clone();
             let process = &mut self.processes[viewer];
-            let actions = process.replication.left(id, process.clock(now));
+            let actions = process.replication.member_left(id, process.clock(now));
             self.after(viewer, actions);
         }
         if self.is_connected(viewer, subject).is_some() {
@@ -147,9 +147,10 @@ impl ClusterSimulation<'_> {
         let is_lost = self.rng.random_range(0..100) < self.history.impairment.lost_events;
         if !is_lost {
             let process = &mut self.processes[viewer];
-            let actions = process
-                .replication
-                .joined(id, address, features, process.clock(now));
+            let actions =
+                process
+                    .replication
+                    .member_joined(id, address, features, process.clock(now));
             self.after(viewer, actions);
         }
         // Only a join comes with a push/pull, and few discoveries are joins.
@@ -250,7 +251,9 @@ impl ClusterSimulation<'_> {
         let online: Vec<_> = who.into_iter().map(entry).collect();
         let now = self.now;
         let owner = &mut self.processes[process];
-        let actions = owner.replication.roster(&online, owner.clock(now));
+        let actions = owner
+            .replication
+            .reconcile_roster(&online, owner.clock(now));
         self.after(process, actions);
     }
 

@@ -144,8 +144,8 @@ impl ClusterSimulation<'_> {
     pub(super) fn exchange(&mut self, one: usize, other: usize) {
         let here = self.processes[one].host;
         let there = self.processes[other].host;
-        let push = self.processes[one].replication.exchange();
-        let pull = self.processes[other].replication.exchange();
+        let push = self.processes[one].replication.exchange_digest();
+        let pull = self.processes[other].replication.exchange_digest();
         self.transmit(here, there, vec![push], true);
         self.transmit(there, here, vec![pull], true);
     }

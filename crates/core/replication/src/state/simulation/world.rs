@@ -208,7 +208,7 @@ impl<'a> ClusterSimulation<'a> {
         let owner = &mut self.processes[process];
         let due = owner
             .replication
-            .due()
+            .next_deadline()
             .map(|due| owner.world_time(due).max(self.now + 1));
         if let Some(due) = due.filter(|due| owner.tick_at.is_none_or(|tick| *due < tick)) {
             owner.tick_at = Some(due);
@@ -274,7 +274,9 @@ impl<'a> ClusterSimulation<'a> {
             SimulationEvent::Meet { viewer, subject } => self.meet(viewer, subject, false),
             SimulationEvent::Probe { viewer, subject } => self.probe(viewer, &subject),
             SimulationEvent::Boot(host) => self.boot(host),
-            SimulationEvent::Complete(process) => self.call(process, ReplicationState::complete),
+            SimulationEvent::Complete(process) => {
+                self.call(process, ReplicationState::mark_complete)
+            }
             SimulationEvent::End(process) => self.end(process),
             SimulationEvent::Check => {
                 let often = if self.hosts.len() > 10 { 10_000 } else { 1_000 };
@@ -442,9 +444,10 @@ impl<'a> ClusterSimulation<'a> {
             served: BTreeSet::new(),
             stamps: BTreeMap::new(),
         };
-        let actions = process
-            .replication
-            .joined(id, address(host), ProtocolFeatures::OURS, clock);
+        let actions =
+            process
+                .replication
+                .member_joined(id, address(host), ProtocolFeatures::OURS, clock);
         self.processes.push(process);
         self.hosts[host] = Some(number);
         self.after(number, actions);

@@ -68,7 +68,10 @@ fn a_host_that_any_live_member_misses_blocks_deletions() {
         let missing = Some(id("cellar", 1));
         replication.set_desired(complete(Arc::default()), [(JOB, true)].into(), missing, now)
     });
-    let reason = fixture.replication.others(fixture.now).incomplete_reason;
+    let reason = fixture
+        .replication
+        .peer_publish_state(fixture.now)
+        .incomplete_reason;
     assert!(reason.unwrap().contains("cellar"));
 }
 
@@ -94,7 +97,7 @@ fn returning_member_must_send_its_names_again() {
     let a = fixture.with_a();
     others(&mut fixture);
     fixture.receive(&desired_set(&a, 1, true));
-    fixture.act(|replication, now| replication.left(a.clone(), now));
+    fixture.act(|replication, now| replication.member_left(a.clone(), now));
     others(&mut fixture);
     fixture.joined(&a, 2);
     assert!(others(&mut fixture).incomplete_reason.is_some());
@@ -207,7 +210,7 @@ fn others(fixture: &mut ReplicationFixture) -> PeerPublishState {
     fixture.act(|replication, now| {
         replication.set_desired(complete(Arc::default()), [(JOB, true)].into(), None, now)
     });
-    fixture.replication.others(fixture.now)
+    fixture.replication.peer_publish_state(fixture.now)
 }
 
 /// Returns a desired set with one name and an offer for the job.

@@ -31,9 +31,9 @@ proptest! {
             prop_assert!(actions.sends.len() < 500 && actions.gossip.len() < 500);
         }
         // Messages must not create state for additional members, except for a while for a held set.
-        prop_assert!(fixture.replication.views(fixture.now).len() <= 4 + held_sets);
+        prop_assert!(fixture.replication.member_statuses(fixture.now).len() <= 4 + held_sets);
         fixture.advance(62_000);
-        prop_assert!(fixture.replication.views(fixture.now).len() <= 4);
+        prop_assert!(fixture.replication.member_statuses(fixture.now).len() <= 4);
     }
 
     #[test]

@@ -81,11 +81,11 @@ fn the_next_process_serves_its_former_records_until_it_has_listed_its_containers
     next.receive(&message);
     next.advance(20_000);
     assert_eq!(next.held(), ["a/7"]);
-    next.act(ReplicationState::complete);
+    next.act(ReplicationState::mark_complete);
     assert!(next.served().is_empty());
 
     let mut quick = ReplicationFixture::new();
-    quick.act(ReplicationState::complete);
+    quick.act(ReplicationState::mark_complete);
     assert!(quick.receive(&message).changes.is_empty());
 }
 

@@ -24,7 +24,7 @@ fn records_are_held_with_a_short_ttl_until_the_limit() {
         let actions = fixture.advance(LIMIT_MS - 1);
         assert_eq!(fixture.held(), ["a/7"]);
         assert_eq!(fixture.table[&(a.clone(), 7)][0].clone().unmarked().ttl, 5);
-        assert!(fixture.replication.views(fixture.now)[1].is_held);
+        assert!(fixture.replication.member_statuses(fixture.now)[1].is_held);
         let held = ReplicationNotice::Held {
             member: a,
             records: 1,
@@ -33,7 +33,7 @@ fn records_are_held_with_a_short_ttl_until_the_limit() {
         assert_eq!(withdrawals(&fixture.advance(1)), [why]);
         assert!(fixture.served().is_empty());
         assert!(fixture.advance(2_000).probes.is_empty());
-        assert_eq!(fixture.replication.views(fixture.now).len(), 1);
+        assert_eq!(fixture.replication.member_statuses(fixture.now).len(), 1);
     }
 }
 
@@ -98,7 +98,7 @@ fn a_restart_before_the_failure_is_detected_holds_the_records_without_a_probe() 
     let new = id("a", 2);
     fixture.joined(&new, 2);
     fixture.receive(&incomplete_snapshot(&new));
-    fixture.act(|replication, now| replication.left(a, now));
+    fixture.act(|replication, now| replication.member_left(a, now));
     assert!(fixture.advance(20_000).probes.is_empty());
     assert_eq!(fixture.held(), ["a/7"]);
 }
@@ -183,7 +183,7 @@ pub(super) fn after(ending: Ending, response: HostResponse) -> (ReplicationFixtu
     fixture.advance(3_000);
     match ending {
         Ending::Stop => fixture.receive(&bye(&a, DEFAULT_HOLD_MS)),
-        Ending::Crash => fixture.act(|replication, now| replication.left(a.clone(), now)),
+        Ending::Crash => fixture.act(|replication, now| replication.member_left(a.clone(), now)),
     };
     assert_eq!(fixture.served(), ["a/7"]);
     (fixture, a)

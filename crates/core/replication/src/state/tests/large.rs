@@ -33,8 +33,12 @@ impl LargeCluster {
         for number in 0..count {
             for other in 0..count {
                 let replication = &mut cluster.replicas[number];
-                let actions =
-                    replication.joined(member(other), address(other), ProtocolFeatures::OURS, now);
+                let actions = replication.member_joined(
+                    member(other),
+                    address(other),
+                    ProtocolFeatures::OURS,
+                    now,
+                );
                 cluster.deliver(actions.sends);
             }
         }
@@ -47,7 +51,10 @@ impl LargeCluster {
             self.now += Duration::from_millis(200);
             for number in 0..self.replicas.len() {
                 let replication = &mut self.replicas[number];
-                if replication.due().is_some_and(|due| due <= self.now) {
+                if replication
+                    .next_deadline()
+                    .is_some_and(|due| due <= self.now)
+                {
                     let actions = replication.tick(self.now);
                     self.deliver(actions.sends);
                 }
@@ -99,7 +106,7 @@ fn digests_of_one_heartbeat_cover_all_sets_and_are_bounded() {
     for n in 1..MAX_MEMBERS {
         let other = member(n);
         fixture.act(|replication, now| {
-            replication.joined(other.clone(), address(n), ProtocolFeatures::OURS, now)
+            replication.member_joined(other.clone(), address(n), ProtocolFeatures::OURS, now)
         });
         fixture.receive(&snapshot(&other, 1, 1, &[]));
     }

@@ -6,7 +6,7 @@ fn silent_failed_member_is_withdrawn_immediately_and_served_again_on_return() {
     let a = fixture.with_a();
     fixture.advance(3_000);
     assert_eq!(fixture.served(), ["a/7"]);
-    let actions = fixture.act(|replication, now| replication.left(a.clone(), now));
+    let actions = fixture.act(|replication, now| replication.member_left(a.clone(), now));
     assert_eq!(withdrawals(&actions), [RecordWithdrawalReason::Failed]);
     assert!(fixture.served().is_empty());
     fixture.advance(50_000);
@@ -26,7 +26,7 @@ fn recently_seen_member_has_time_to_refute_its_death() {
     fixture.advance(10_000);
     fixture.receive(&digest(&a, &a, 1, 1));
     fixture.advance(1_000);
-    let mut actions = vec![fixture.act(|replication, now| replication.left(a.clone(), now))];
+    let mut actions = vec![fixture.act(|replication, now| replication.member_left(a.clone(), now))];
     actions.push(fixture.advance(1_499));
     actions.push(fixture.joined(&a, 2));
     actions.push(fixture.advance(10_000));
@@ -40,7 +40,7 @@ fn the_time_to_refute_ends_three_seconds_after_the_heartbeat_at_the_latest() {
         let mut fixture = ReplicationFixture::without_dead_hold();
         let a = fixture.with_a();
         fixture.advance(silence);
-        fixture.act(|replication, now| replication.left(a.clone(), now));
+        fixture.act(|replication, now| replication.member_left(a.clone(), now));
         fixture.advance(wait - 1);
         assert_eq!(fixture.served(), ["a/7"], "silent for {silence} ms");
         assert_eq!(
@@ -54,7 +54,7 @@ fn the_time_to_refute_ends_three_seconds_after_the_heartbeat_at_the_latest() {
 fn the_set_of_a_member_that_failed_is_forgotten_after_a_minute() {
     let mut fixture = ReplicationFixture::new();
     let a = fixture.with_a();
-    fixture.act(|replication, now| replication.left(a.clone(), now));
+    fixture.act(|replication, now| replication.member_left(a.clone(), now));
     fixture.advance(62_000);
     fixture.joined(&a, 2);
     assert!(fixture.served().is_empty() && !fixture.replication.is_settled());
@@ -69,14 +69,14 @@ fn failed_member_records_are_kept_for_dead_hold() {
     });
     fixture.hosts = HostResponse::Refused;
     let a = fixture.with_a();
-    fixture.act(|replication, now| replication.left(a.clone(), now));
+    fixture.act(|replication, now| replication.member_left(a.clone(), now));
     fixture.advance(2_999);
     assert_eq!(fixture.served(), ["a/7"]);
     let actions = fixture.advance(1);
     assert_eq!(withdrawals(&actions), [RecordWithdrawalReason::Failed]);
     // A return within the hold time causes no table change.
     fixture.joined(&a, 2);
-    fixture.act(|replication, now| replication.left(a.clone(), now));
+    fixture.act(|replication, now| replication.member_left(a.clone(), now));
     fixture.advance(1_000);
     assert!(fixture.joined(&a, 2).changes.is_empty());
     assert!(fixture.advance(10_000).changes.is_empty());
@@ -110,13 +110,13 @@ fn departed_member_is_served_for_its_hold_and_never_again() {
     );
     // This holds even if others still consider it online.
     fixture.act(|replication, now| {
-        replication.roster(&[(a.clone(), at(2), ProtocolFeatures::OURS)], now)
+        replication.reconcile_roster(&[(a.clone(), at(2), ProtocolFeatures::OURS)], now)
     });
     fixture.joined(&a, 2);
     fixture.receive(&snapshot(&a, 1, 9, &[7]));
     fixture.advance(5_000);
     assert!(fixture.served().is_empty());
-    assert_eq!(fixture.replication.views(fixture.now).len(), 1);
+    assert_eq!(fixture.replication.member_statuses(fixture.now).len(), 1);
 }
 
 #[test]
@@ -129,7 +129,7 @@ fn bye_applies_before_a_join_and_after_a_failure() {
     fixture.receive(&snapshot(&b, 1, 1, &[1]));
     fixture.advance(3_000);
     assert_eq!(fixture.served(), ["a/7"]);
-    fixture.act(|replication, now| replication.left(a.clone(), now));
+    fixture.act(|replication, now| replication.member_left(a.clone(), now));
     assert!(
         fixture.receive(&bye(&a, 60_000)).changes.is_empty(),
         "not served again"
@@ -142,7 +142,7 @@ fn bye_applies_before_a_join_and_after_a_failure() {
 fn late_bye_does_not_extend_the_time_to_refute() {
     let mut fixture = ReplicationFixture::without_dead_hold();
     let a = fixture.with_a();
-    fixture.act(|replication, now| replication.left(a.clone(), now));
+    fixture.act(|replication, now| replication.member_left(a.clone(), now));
     fixture.receive(&bye(&a, 60_000));
     assert_eq!(
         withdrawals(&fixture.advance(1_500)),
@@ -168,19 +168,19 @@ fn roster_corrects_for_lost_events() {
     let b = id("b", 1);
     for _ in 0..5 {
         fixture.act(|replication, now| {
-            replication.roster(&[(b.clone(), at(3), ProtocolFeatures::OURS)], now)
+            replication.reconcile_roster(&[(b.clone(), at(3), ProtocolFeatures::OURS)], now)
         });
         assert_eq!(fixture.served(), ["a/7"]);
         fixture.advance(1_000);
     }
     let actions = fixture.act(|replication, now| {
-        replication.roster(&[(b.clone(), at(3), ProtocolFeatures::OURS)], now)
+        replication.reconcile_roster(&[(b.clone(), at(3), ProtocolFeatures::OURS)], now)
     });
     assert!(actions.notices.contains(&ReplicationNotice::Failed(a)));
     assert!(fixture.served().is_empty());
     let states: Vec<_> = fixture
         .replication
-        .views(fixture.now)
+        .member_statuses(fixture.now)
         .into_iter()
         .map(|view| view.state.as_str())
         .collect();
@@ -220,9 +220,9 @@ fn a_member_that_is_heard_only_through_a_hub_fails_when_its_heartbeats_end() {
         fixture.receive(&digest(&hub, &hub, 0, second));
         fixture.receive(&digest(&hub, &spoke, 1, second.min(last_heartbeat)));
         if second == declared_dead {
-            fixture.act(|replication, now| replication.left(spoke.clone(), now));
+            fixture.act(|replication, now| replication.member_left(spoke.clone(), now));
         } else if second > declared_dead {
-            fixture.act(|replication, now| replication.roster(&online, now));
+            fixture.act(|replication, now| replication.reconcile_roster(&online, now));
         }
         assert_eq!(
             fixture.served().is_empty(),
@@ -294,7 +294,7 @@ fn member_announces_its_restart_once_it_is_complete() {
     fixture.joined(&former, 1);
     fixture.receive(&snapshot(&former, 1, 1, &[7]));
     assert_eq!(fixture.served(), ["me/7"]);
-    let actions = fixture.act(ReplicationState::complete);
+    let actions = fixture.act(ReplicationState::mark_complete);
     assert_eq!(withdrawals(&actions), [RecordWithdrawalReason::Replaced]);
     let announcement = ClusterMessage::Restarted(RestartNotice {
         owner: id("me", 1),
@@ -335,7 +335,7 @@ fn number_of_tracked_members_is_limited() {
         [ReplicationNotice::BadMessage(_)]
     ));
     fixture.advance(3_000);
-    fixture.act(|replication, now| replication.left(id("n3", 1), now));
+    fixture.act(|replication, now| replication.member_left(id("n3", 1), now));
     let actions = fixture.joined(&id("one-more", 1), 2);
     assert!(matches!(
         &actions.notices[..],

@@ -56,7 +56,7 @@ fn change_that_some_members_do_not_support_is_pulled() {
     fixture.joined_with(&old, 4, ProtocolFeatures::NONE);
     assert_eq!(change(&mut fixture, standby(2)), delta(&me, 3, vec![]));
     assert_eq!(change(&mut fixture, local(2)), delta(&me, 3, put(local(2))));
-    fixture.act(|replication, now| replication.left(old, now));
+    fixture.act(|replication, now| replication.member_left(old, now));
     assert_eq!(
         change(&mut fixture, standby(3)),
         delta(&me, 4, put(standby(3)))

@@ -78,7 +78,7 @@ fn frames() -> Vec<(&'static str, Bytes)> {
     capture("addition", 1, &mut |fixture| fixture.local(vec![local(2)]));
     capture("removal", 1, &mut |fixture| fixture.local(vec![gone(2)]));
     capture("completion", 1, &mut |fixture| {
-        fixture.act(ReplicationState::complete)
+        fixture.act(ReplicationState::mark_complete)
     });
     capture("restarted", 6, &mut |fixture| fixture.advance(2_000));
     let pull = ClusterMessage::Pull(RecordSetRequest {
@@ -96,7 +96,7 @@ fn frames() -> Vec<(&'static str, Bytes)> {
     capture("bye", 5, &mut |fixture| {
         fixture.act(ReplicationState::leave)
     });
-    frames.push(("exchange", fixture.replication.exchange()));
+    frames.push(("exchange", fixture.replication.exchange_digest()));
     frames
 }
 

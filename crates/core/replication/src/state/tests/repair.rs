@@ -166,7 +166,7 @@ fn pull_is_answered_by_any_member_with_a_newer_copy() {
     assert_eq!(sent(&fixture.receive(&pull(&b, &a, 1))), []);
     assert_eq!(sent(&fixture.receive(&pull(&b, &me, 1))), []);
     // The set of an offline member is not sent.
-    fixture.act(|replication, now| replication.left(a.clone(), now));
+    fixture.act(|replication, now| replication.member_left(a.clone(), now));
     assert_eq!(sent(&fixture.receive(&pull(&b, &a, 0))), []);
     // A pull from an unknown member is answered once it joins.
     let c = id("c", 1);
@@ -191,7 +191,7 @@ fn messages_about_offline_members_are_ignored() {
             "{message:?}"
         );
     }
-    fixture.act(|replication, now| replication.left(a.clone(), now));
+    fixture.act(|replication, now| replication.member_left(a.clone(), now));
     fixture.receive(&snapshot(&a, 1, 9, &[1, 2]));
     fixture.receive(&delta(&a, 2, vec![put(8)]));
     fixture.joined(&a, 2);
@@ -344,7 +344,7 @@ fn pull_responses_are_rate_limited_per_member() {
 fn a_member_whose_changes_do_not_arrive_is_out_of_sync_and_then_not_served() {
     let mut fixture = ReplicationFixture::new();
     let a = fixture.with_a();
-    let is_in_sync = |it: &ReplicationFixture| it.replication.views(it.now)[1].in_sync;
+    let is_in_sync = |it: &ReplicationFixture| it.replication.member_statuses(it.now)[1].in_sync;
     for second in 1..=62 {
         fixture.receive(&digest(&a, &a, 5, second));
         fixture.advance(1_000);
@@ -365,5 +365,5 @@ fn a_version_that_the_owner_denies_does_not_put_it_out_of_sync() {
         fixture.receive(&digest(&a, &a, 1, second));
         fixture.advance(1_000);
     }
-    assert!(fixture.replication.views(fixture.now)[1].in_sync);
+    assert!(fixture.replication.member_statuses(fixture.now)[1].in_sync);
 }

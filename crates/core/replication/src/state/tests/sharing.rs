@@ -22,13 +22,16 @@ fn no_op_changes_are_not_announced() {
     let mut fixture = ReplicationFixture::new();
     fixture.local(vec![local(1)]);
     assert!(
-        fixture.act(ReplicationState::complete).gossip.is_empty(),
+        fixture
+            .act(ReplicationState::mark_complete)
+            .gossip
+            .is_empty(),
         "within 20 ms"
     );
     fixture.advance(100);
     assert_eq!(fixture.replication.version(), (1, 2));
     fixture.local(vec![local(1), gone(2)]);
-    fixture.act(ReplicationState::complete);
+    fixture.act(ReplicationState::mark_complete);
     assert_eq!(fixture.replication.version(), (1, 2));
     assert!(fixture.advance(100).gossip.is_empty());
     fixture.local(vec![gone(1)]);
@@ -81,7 +84,10 @@ fn shared_records_never_exceed_the_snapshot_limit() {
         let mut large = local(1);
         large.rows = vec![row("a", 1); max_rows + extra];
         fixture.local(vec![large]);
-        assert_eq!(fixture.replication.views(fixture.now)[0].records, shared);
+        assert_eq!(
+            fixture.replication.member_statuses(fixture.now)[0].records,
+            shared
+        );
     }
 }
 
@@ -92,7 +98,8 @@ fn sources_beyond_the_limit_wait_for_room() {
         ..ReplicationRules::default()
     };
     let mut fixture = ReplicationFixture::with(rules.clone());
-    let records = |fixture: &ReplicationFixture| fixture.replication.views(fixture.now)[0].records;
+    let records =
+        |fixture: &ReplicationFixture| fixture.replication.member_statuses(fixture.now)[0].records;
     let actions = fixture.local(vec![local(1), local(2), local(3), local(4)]);
     assert_eq!(limit_notices(&actions), [(2, 2, 2)]);
     assert_eq!(records(&fixture), 2);
@@ -134,7 +141,10 @@ fn oversized_source_is_reported_and_does_not_block_others() {
     assert!(actions.gossip.is_empty());
     // A smaller source is shared, without a new notice.
     assert_eq!(limit_notices(&fixture.local(vec![local(4)])), []);
-    assert_eq!(fixture.replication.views(fixture.now)[0].records, 3);
+    assert_eq!(
+        fixture.replication.member_statuses(fixture.now)[0].records,
+        3
+    );
 }
 
 /// Returns the unshared count, shared count and limit of each `TooMany` notice.
@@ -291,7 +301,7 @@ fn exchange_covers_all_members_and_needs_no_reply() {
         fixture.receive(&snapshot(&member, 1, number, &[]));
     }
     let Ok(ClusterMessage::Digest(digest)) =
-        ClusterMessage::decode(&fixture.replication.exchange())
+        ClusterMessage::decode(&fixture.replication.exchange_digest())
     else {
         panic!("not a digest");
     };
@@ -320,5 +330,8 @@ fn many_changes_of_a_large_set_are_cheap() {
         };
         fixture.replication.apply_local(vec![change], fixture.now);
     }
-    assert_eq!(fixture.replication.views(fixture.now)[0].records, 7_500);
+    assert_eq!(
+        fixture.replication.member_statuses(fixture.now)[0].records,
+        7_500
+    );
 }
