@@ -103,9 +103,13 @@ fn describe<'a, D: 'a>(
 }
 
 fn describe_plugin(directive: PluginDirective<'_>) -> Located<SourceDescription> {
+    let kind = match directive.place {
+        DirectivePlace::AfterLocalNames => NameSourceKind::ZonePlugin,
+        _ => NameSourceKind::Plugin,
+    };
     let description = SourceDescription {
         name: directive.name,
-        kind: NameSourceKind::Plugin,
+        kind,
         zones: directive.effects.zones.to_vec(),
         fallthrough: directive.effects.fallthrough.cloned(),
     };

@@ -143,7 +143,7 @@ fn write_log_line(template: &Arc<QueryLogFormat>, event: &QueryEvent<'_>, respon
         response_size: event.response.len(),
         duration: event.duration,
         response,
-        plugin: Some(event.plugin).filter(|plugin| !plugin.is_empty()),
+        plugin: Some(event.answerer.name()).filter(|plugin| !plugin.is_empty()),
         upstream: event.upstream,
     };
     log_query(template, &record);

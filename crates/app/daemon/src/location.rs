@@ -7,6 +7,7 @@ use std::io::ErrorKind;
 use std::net::SocketAddr;
 
 use portolan_admin::AdminBindError;
+use portolan_corefile::key::ServerBlockScheme;
 use portolan_corefile::location::ConfigLocation;
 use portolan_problems::CorefileAdvice;
 use portolan_proto::Name;
@@ -160,9 +161,9 @@ fn remedy(kind: ErrorKind, port: &str, another: &str) -> String {
 }
 
 /// Formats a zone and port as the key of a server block.
-pub fn block_key(scheme: &str, zone: &Name, port: u16) -> String {
+pub fn block_key(scheme: ServerBlockScheme, zone: &Name, port: u16) -> String {
     match scheme {
-        "dns" => format!("{zone}:{port}"),
-        _ => format!("{scheme}://{zone}:{port}"),
+        ServerBlockScheme::Dns => format!("{zone}:{port}"),
+        _ => format!("{}://{zone}:{port}", scheme.as_str()),
     }
 }

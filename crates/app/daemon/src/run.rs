@@ -208,7 +208,7 @@ fn dns_ports(config: &ValidatedConfig) -> Vec<u16> {
 
 /// Returns the line of the banner for a zone on one listener.
 fn banner_line(zone: &Name, listener: ListenAddr) -> String {
-    let key = block_key(listener.scheme.as_str(), zone, listener.port);
+    let key = block_key(listener.scheme, zone, listener.port);
     match listener.ip {
         None => key,
         Some(ip) => format!("{key} on {ip}"),

@@ -13,6 +13,8 @@ mod unsigned;
 
 use std::sync::Arc;
 
+use portolan_cluster::MEMBER_FAILED;
+use portolan_docker::DOCKER_AWAY;
 use portolan_proto::{Rcode, Rtype};
 use portolan_server::{ListenAddr, QueryTrace, QueryTraceRequest, QueryTraceResult};
 use portolan_table::HoldReason;
@@ -28,9 +30,6 @@ use crate::items::problem::ServerProblemItem;
 use crate::items::{AnswerCause, ExplainedQuery, QueryExplanation};
 use crate::status::problems;
 use crate::view::ServerView;
-
-const DOCKER_AWAY: &str = "docker_away";
-const MEMBER_FAILED: &str = "member_failed";
 
 /// The explainer of answers.
 pub struct Explainer {
@@ -294,13 +293,14 @@ fn raised_cause<'a>(
     facts: &QueryFacts,
     cause: &AnswerCause,
 ) -> Option<&'a ServerProblemItem> {
-    let stands_for_cause = |problem: &&ServerProblemItem| match (&*problem.code, &facts.local.hold)
-    {
-        (DOCKER_AWAY, Some((HoldReason::EngineAway, _))) => {
+    let stands_for_cause = |problem: &&ServerProblemItem| match &facts.local.hold {
+        Some((HoldReason::EngineAway, _)) if problem.is_kind(DOCKER_AWAY) => {
             facts.local.owners.iter().any(|owner| owner.here)
         }
-        (MEMBER_FAILED, Some((HoldReason::MemberDown, host))) => problem.subject == *host,
-        (MEMBER_FAILED, _) if *cause == AnswerCause::MemberAway => facts
+        Some((HoldReason::MemberDown, host)) if problem.is_kind(MEMBER_FAILED) => {
+            problem.subject == *host
+        }
+        _ if problem.is_kind(MEMBER_FAILED) && *cause == AnswerCause::MemberAway => facts
             .missing
             .former_owner
             .as_ref()

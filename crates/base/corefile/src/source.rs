@@ -43,8 +43,10 @@ pub enum NameSourceKind {
     Containers,
     /// `traefik-externals`.
     Traefik,
-    /// The directive of a plugin.
+    /// The directive of a plugin that answers after the zones, such as `etcd`.
     Plugin,
+    /// The directive of a plugin whose records are always part of a zone, such as `dynupdate`.
+    ZonePlugin,
 }
 
 impl SourceDescription {
@@ -105,20 +107,28 @@ impl NameSourceKind {
         )
     }
 
-    /// Returns whether it answers as a zone does. The target of an alias or a delegation then goes on to
-    /// later stages even without `fallthrough`.
-    pub fn answers_as_zone(self) -> bool {
+    /// Returns whether its records are served as part of zones.
+    pub fn has_zones(self) -> bool {
         match self {
             Self::Kubernetes
             | Self::ZoneFile
             | Self::Secondary
             | Self::ZoneDirectory
             | Self::SynthesizedZone
-            | Self::Plugin => true,
-            Self::Hosts | Self::CustomRecords | Self::Pools | Self::Containers | Self::Traefik => {
-                false
-            }
+            | Self::ZonePlugin => true,
+            Self::Hosts
+            | Self::CustomRecords
+            | Self::Pools
+            | Self::Containers
+            | Self::Traefik
+            | Self::Plugin => false,
         }
+    }
+
+    /// Returns whether it answers as a zone does. The target of an alias or a delegation then goes on to
+    /// later stages even without `fallthrough`.
+    pub fn answers_as_zone(self) -> bool {
+        self.has_zones() || self == Self::Plugin
     }
 
     /// Returns whether it does nothing but serve the zones that the configuration lists.

@@ -35,7 +35,8 @@ struct StateDirectoryInner {
 
 const NO_STATE_DIRECTORY: ProblemKind = ProblemKind::info("no_state_directory");
 
-const STATE_DIRECTORY_UNUSABLE: ProblemKind = ProblemKind::warning("state_directory_unusable");
+/// The problem of a state directory that cannot be used.
+pub const STATE_DIRECTORY_UNUSABLE: ProblemKind = ProblemKind::warning("state_directory_unusable");
 
 const CONSEQUENCE: &str = "The settings, downloaded lists and the query log are kept in memory \
                            and are lost when the server stops.";

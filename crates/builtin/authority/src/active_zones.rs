@@ -79,11 +79,3 @@ impl ActiveZones {
         })
     }
 }
-
-/// Returns whether the named directive provides zones.
-pub fn has_zones(directive: &str) -> bool {
-    matches!(
-        directive,
-        "file" | "auto" | "secondary" | "zone" | "k8s_gateway" | "dynupdate"
-    )
-}

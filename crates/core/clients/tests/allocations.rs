@@ -12,7 +12,7 @@ use portolan_clients::{
 use portolan_forward::{ForwardContext, ForwardMetrics};
 use portolan_proto::{Flags, Query};
 use portolan_runtime::Tasks;
-use portolan_server::{DnsRequest, QueryEvent, QueryLog as _, Transport};
+use portolan_server::{Answerer, DnsRequest, QueryEvent, QueryLog as _, Transport};
 use portolan_table::RecordTable;
 use prometheus::Registry;
 use tokio::runtime::Handle;
@@ -91,7 +91,7 @@ fn event<'a>(request: &DnsRequest<'a>) -> QueryEvent<'a> {
         rcode: None,
         flags: Flags::default(),
         response: &[],
-        plugin: "",
+        answerer: Answerer::Nobody,
         upstream: None,
         ede: None,
         blocked: None,

@@ -11,9 +11,11 @@ use tokio_rustls::rustls::{
     CertificateError, {self},
 };
 
+use crate::UpstreamTransport;
 use crate::upstream::error::ExchangeErrorKind;
 
-pub(crate) const NO_UPSTREAM: ProblemKind = ProblemKind::critical("no_upstream");
+/// The problem of a zone whose upstreams all fail.
+pub const NO_UPSTREAM: ProblemKind = ProblemKind::critical("no_upstream");
 pub(crate) const UPSTREAM_DENIES_ALL: ProblemKind = ProblemKind::critical("upstream_denies_all");
 pub(crate) const UPSTREAM_FAILS: ProblemKind = ProblemKind::warning("upstream_fails");
 pub(crate) const UPSTREAM_DEGRADED: ProblemKind = ProblemKind::info("upstream_degraded");
@@ -21,7 +23,8 @@ pub(crate) const UPSTREAM_TCP_FAILS: ProblemKind = ProblemKind::warning("upstrea
 pub(crate) const UPSTREAM_UNRESOLVED: ProblemKind = ProblemKind::warning("upstream_unresolved");
 pub(crate) const BAD_UPSTREAM_FILE: ProblemKind = ProblemKind::warning("bad_upstream_file");
 pub(crate) const BAD_UPSTREAM_LINES: ProblemKind = ProblemKind::notice("bad_upstream_lines");
-pub(crate) const LOOP: ProblemKind = ProblemKind::warning("loop");
+/// The problem of an upstream that sends queries back to this server.
+pub const LOOP: ProblemKind = ProblemKind::warning("loop");
 pub(crate) const NO_SOCKETS: ProblemKind = ProblemKind::warning("no_sockets");
 pub(crate) const ALL_CLIENTS_REFUSED: ProblemKind = ProblemKind::warning("all_clients_refused");
 pub(crate) const CLIENT_REFUSED: ProblemKind = ProblemKind::info("client_refused");
@@ -34,7 +37,7 @@ pub(crate) struct UpstreamOutage {
     /// The upstream's address, host name or file.
     pub(crate) upstream: String,
     /// The name of the transport.
-    pub(crate) via: &'static str,
+    pub(crate) via: UpstreamTransport,
     /// The symptom as a verb phrase, such as `times out`.
     pub(crate) symptom: &'static str,
     /// The text of the error.
@@ -49,7 +52,7 @@ impl UpstreamOutage {
     /// Describes an upstream whose queries fail.
     pub(crate) fn for_address(
         address: &str,
-        via: &'static str,
+        via: UpstreamTransport,
         cause: &ExchangeErrorKind,
         is_looping: bool,
     ) -> Self {
@@ -71,7 +74,7 @@ impl UpstreamOutage {
     }
 
     /// Describes a host name without an address.
-    pub(crate) fn for_host(host: &str, port: u16, via: &'static str, reason: &str) -> Self {
+    pub(crate) fn for_host(host: &str, port: u16, via: UpstreamTransport, reason: &str) -> Self {
         let [remedy, common_remedy] = [host, EACH_UPSTREAM].map(|host| {
             format!(
                 "Check the spelling of {host}. If it is right, set `resolver` in the forward \
@@ -103,7 +106,7 @@ impl UpstreamOutage {
         };
         Self {
             upstream: file.to_string(),
-            via: "udp",
+            via: UpstreamTransport::Plain,
             symptom: error.map_or("lists no name server", |_| "cannot be read"),
             cause: error.map_or_else(
                 || "no usable nameserver line".to_owned(),

@@ -60,6 +60,7 @@ pub use local::networks::{ClientNetworks, HostNetworks};
 pub use local::rotation::RoundRobinCounters;
 pub use metrics::totals::QueryTotals;
 pub use metrics::{ServerBlockMetrics, ServerMetrics};
+pub use pipeline::answerer::Answerer;
 pub use plugin::event::{
     BlockReason, ErrorLog, LookupLog, QueryEvent, QueryLog, Transport, UnlistedCause,
 };

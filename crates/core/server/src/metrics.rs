@@ -192,9 +192,13 @@ impl ServerBlockMetrics {
         }
         match event.rcode {
             Some(rcode) => {
-                self.count_responses(rcode.mnemonic().unwrap_or("other"), event.plugin, 1);
+                self.count_responses(
+                    rcode.mnemonic().unwrap_or("other"),
+                    event.answerer.name(),
+                    1,
+                );
             }
-            None => self.count_dropped(event.plugin),
+            None => self.count_dropped(event.answerer.name()),
         }
     }
 

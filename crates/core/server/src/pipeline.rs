@@ -257,7 +257,7 @@ fn apply_query_filters(
     for filter in filters {
         let refusal = |rcode| QueryOutcome {
             kind: QueryOutcomeKind::Filtered,
-            ..QueryOutcome::answered(filter.plugin(), rcode)
+            ..QueryOutcome::new(Answerer::Filter(filter.plugin()), rcode)
         };
         let rewritten = rewrites.as_ref().map(|chain| Query::read(&chain.message));
         let query = match &rewritten {

@@ -4,7 +4,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use portolan_proto::{ExtendedDnsError, Rcode};
-use portolan_server::QueryEvent;
+use portolan_server::{Answerer, QueryEvent};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -61,14 +61,14 @@ impl RecordedOutcome {
 
     #[inline]
     fn of_answer(event: &QueryEvent<'_>) -> Self {
-        match (event.plugin, event.ede) {
+        match (event.answerer, event.ede) {
             _ if event.upstream.is_some() => Self::Forwarded,
             (_, Some(ExtendedDnsError::STALE_ANSWER | STALE_NXDOMAIN)) => Self::Stale,
             _ if event.is_withheld => Self::Local,
-            ("cache", _) => Self::Cached,
-            ("forward", _) => Self::Forwarded,
+            (Answerer::Cache, _) => Self::Cached,
+            (Answerer::Forward, _) => Self::Forwarded,
             // The `filter` action of `acl` refuses a query with an empty answer.
-            ("acl", _) => Self::Refused,
+            (Answerer::Filter(_), _) => Self::Refused,
             _ => Self::Local,
         }
     }

@@ -85,7 +85,7 @@ fn format_stages(config: &ValidatedConfig) -> String {
                 key.value
                     .zones
                     .iter()
-                    .map(|zone| block_key(key.scheme.as_str(), zone, key.port))
+                    .map(|zone| block_key(key.scheme, zone, key.port))
             })
             .collect();
         // Writing to a string does not fail.

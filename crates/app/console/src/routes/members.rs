@@ -9,11 +9,15 @@ use portolan_admin::handler::{get, json};
 use portolan_admin::{
     AdminRequest, AdminResponse, AdminRoute, EndpointKind, RouteAccessLevel, RouteMethod,
 };
-use portolan_cluster::{MemberState, MemberStatus};
+use portolan_cluster::{
+    MEMBER_LACKS_SETTINGS, MemberState, MemberStatus, OUT_OF_SYNC, SETTINGS_DIFFER,
+    SETTINGS_NOT_SHARED,
+};
 use portolan_inspection::status::StatusCollector;
 use portolan_inspection::text::age::age;
 use portolan_inspection::text::{count, elapsed_since, grouped};
 use portolan_inspection::{ServerProblemItem, TrafficHistory};
+use portolan_problems::ProblemKind;
 use portolan_state::{
     MEMBER_REPLY_TIMEOUT, MemberFailure, MemberFailureReason, MemberReplies, MemberRequests,
 };
@@ -228,10 +232,10 @@ fn count_names(member: &MemberStatus, counts: &NameCounts) -> usize {
 }
 
 fn fault(member: &MemberStatus, problems: &[ServerProblemItem]) -> Option<&'static str> {
-    let has = |code: &str| {
+    let has = |kind: ProblemKind| {
         problems.iter().any(|problem| {
             !problem.remote
-                && problem.code == code
+                && problem.is_kind(kind)
                 && ["", &member.name, &member.id].contains(&&*problem.subject)
         })
     };
@@ -241,9 +245,9 @@ fn fault(member: &MemberStatus, problems: &[ServerProblemItem]) -> Option<&'stat
         MemberState::Failed | MemberState::Silent => Some("unreachable"),
         MemberState::Absent => Some("stopped or unreachable"),
         MemberState::Leaving => Some("leaving"),
-        _ if member.behind || has("member_out_of_sync") => Some("names differ"),
-        _ if has("settings_differ") => Some("settings differ"),
-        _ if has("settings_not_shared") || has("member_lacks_settings") => Some("lacks settings"),
+        _ if member.behind || has(OUT_OF_SYNC) => Some("names differ"),
+        _ if has(SETTINGS_DIFFER) => Some("settings differ"),
+        _ if has(SETTINGS_NOT_SHARED) || has(MEMBER_LACKS_SETTINGS) => Some("lacks settings"),
         MemberState::Alive => None,
     }
 }

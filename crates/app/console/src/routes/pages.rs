@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use portolan_admin::{AdminRequest, AdminResponse};
 use portolan_cluster::MemberState;
-use portolan_forward::UpstreamStatus;
+use portolan_forward::{UpstreamStatus, UpstreamTransport};
 use portolan_inspection::clients::devices::Device;
 use portolan_inspection::explain::facts::zones;
 use portolan_inspection::explain::query::ExplainClientParam;
@@ -303,9 +303,9 @@ fn source_lines(
 /// Converts an upstream's state to its line on the home page.
 fn upstream_line(upstream: &UpstreamStatus, config: &ActiveConfigSnapshot) -> UpstreamStatusLine {
     let via = match upstream.via {
-        "tls" => Some("TLS".to_owned()),
-        "https" => Some("HTTPS".to_owned()),
-        _ => None,
+        UpstreamTransport::Tls => Some("TLS".to_owned()),
+        UpstreamTransport::Https => Some("HTTPS".to_owned()),
+        UpstreamTransport::Plain => None,
     };
     let purpose = zones_of(&upstream.address, config).map(|zones| {
         let zones: Vec<_> = zones.into_iter().map(display_name).collect();

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use portolan_authority::active_zones::has_zones;
 use portolan_authority::zone::{aliases, rebase};
 use portolan_config::ServerBlock;
 use portolan_pool::SharedPool;
@@ -14,7 +13,7 @@ pub(super) fn response_filter(
     block: &ServerBlock,
     resolved: &[SharedPool],
 ) -> Option<Arc<dyn ResponseFilter>> {
-    let has_zones = block.handlers().into_iter().any(has_zones);
+    let has_zones = block.sources().iter().any(|source| source.kind.has_zones());
     let aliases = aliases(&block.zone);
     portolan_pool::response_filter(&block.pool, resolved, has_zones, |name| {
         aliases

@@ -220,6 +220,12 @@ impl ActiveServerBlock {
             .map(|(_, kind)| *kind)
     }
 
+    /// Returns whether the block has a directive of this name whose records are served as part of zones.
+    pub(crate) fn has_zones(&self, directive: &str) -> bool {
+        self.source_kind(directive)
+            .is_some_and(NameSourceKind::has_zones)
+    }
+
     /// Returns the location of the block's `forward` directive with this index.
     pub(crate) fn stanza_location(&self, number: usize) -> Option<String> {
         self.stages

@@ -1,6 +1,5 @@
 //! Summarizes what each directive of the server block does with a query.
 
-use portolan_authority::active_zones::has_zones;
 use portolan_config::DirectivePlace;
 use portolan_forward::UpstreamStatus;
 use portolan_proto::Rtype;
@@ -72,7 +71,7 @@ pub(crate) fn steps(collected: &CollectedQueryFacts, trace: &QueryTrace) -> Vec<
                     _ => (result, text),
                 }
             }
-            QueryStepKind::Zones => zone(collected, trace, written, is_answered),
+            QueryStepKind::Zones => zone(collected, trace, block, written, is_answered),
             QueryStepKind::Signing => (
                 ExplanationStepResult::Passes,
                 collected.facts.signing_step(),
@@ -137,7 +136,7 @@ impl QueryStepKind {
         if layers(block, directive).next().is_some() {
             return Self::Layers;
         }
-        if has_zones(directive) {
+        if block.has_zones(directive) {
             return Self::Zones;
         }
         let mut filters = block.plugins.at(DirectivePlace::BeforeCache);
@@ -224,6 +223,7 @@ fn summary_from_notes(
 fn zone(
     collected: &CollectedQueryFacts,
     trace: &QueryTrace,
+    block: &ActiveServerBlock,
     written: &str,
     is_over: bool,
 ) -> QueryStepSummary {
@@ -239,7 +239,9 @@ fn zone(
                 format!("zone {}, {} records", zone.apex, grouped(zone.records)),
             ),
         },
-        None if is_over || !trace.steps.iter().any(|note| has_zones(note.plugin)) => not_reached(),
+        None if is_over || !trace.steps.iter().any(|note| block.has_zones(note.plugin)) => {
+            not_reached()
+        }
         None => (
             ExplanationStepResult::Passes,
             "no match in its zones".to_owned(),

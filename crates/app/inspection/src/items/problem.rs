@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use portolan_forward::{LOOP, NO_UPSTREAM};
 use portolan_problems::{ProblemKind, Severity};
+use portolan_state::STATE_DIRECTORY_UNUSABLE;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -113,13 +115,13 @@ impl ServerProblemItem {
             return cause.stops_public_names();
         }
         if self.is_kind(DEAD_DOMAIN) {
-            return cause.code == "loop";
+            return cause.is_kind(LOOP);
         }
-        self.is_kind(QUERYLOG_NOT_STORED) && cause.code == "state_directory_unusable"
+        self.is_kind(QUERYLOG_NOT_STORED) && cause.is_kind(STATE_DIRECTORY_UNUSABLE)
     }
 
     fn stops_public_names(&self) -> bool {
-        self.code == "no_upstream" && self.subject == "."
+        self.is_kind(NO_UPSTREAM) && self.subject == "."
     }
 
     /// Returns whether this problem means that a configured feature does not work.

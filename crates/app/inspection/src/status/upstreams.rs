@@ -18,7 +18,7 @@ impl StatusCollector {
                 let sent = sent.iter().find(|(to, _)| *to == upstream.address);
                 UpstreamItem {
                     queries: sent.map_or(0, |(_, count)| *count),
-                    via: upstream.via.to_owned(),
+                    via: upstream.via.as_str().to_owned(),
                     written,
                     state: upstream.state.to_owned(),
                     round_trip_ms: upstream.round_trip.map(|time| {

@@ -13,8 +13,8 @@ use crate::problems::UpstreamOutage;
 pub struct UpstreamStatus {
     /// The address and port, or the host name or file if there is no address.
     pub address: String,
-    /// The transport: `udp`, `tls` or `https`.
-    pub via: &'static str,
+    /// The transport.
+    pub via: UpstreamTransport,
     /// The health state: `good`, `suspect`, `failing` or `down`.
     pub state: &'static str,
     /// The smoothed round-trip time, or `None` before the first response.
@@ -24,6 +24,28 @@ pub struct UpstreamStatus {
     /// The number of failures so far, including probes.
     pub failures: u64,
     is_failing: bool,
+}
+
+/// The way in which queries reach an upstream.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum UpstreamTransport {
+    /// Without encryption, over UDP or TCP.
+    Plain,
+    /// DNS over TLS.
+    Tls,
+    /// DNS over HTTPS.
+    Https,
+}
+
+impl UpstreamTransport {
+    /// Returns its word in the API.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Plain => "udp",
+            Self::Tls => "tls",
+            Self::Https => "https",
+        }
+    }
 }
 
 impl UpstreamStatus {

@@ -8,7 +8,7 @@ use tokio_rustls::rustls::pki_types::ServerName;
 
 use crate::question::UpstreamProtocol;
 use crate::upstream::error::{ExchangeError, ExchangeErrorKind, UpstreamExchangeStep};
-use crate::{DohPath, Transport};
+use crate::{DohPath, Transport, UpstreamTransport};
 
 /// One address of an upstream, and the encryption used to query it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -90,12 +90,12 @@ impl UpstreamEncryption {
         }
     }
 
-    /// Returns the transport's name for status output: `udp`, `tls` or `https`.
-    pub(crate) fn via(&self) -> &'static str {
+    /// Returns the transport, for status output.
+    pub(crate) fn via(&self) -> UpstreamTransport {
         match self {
-            Self::None => "udp",
-            Self::Tls(_) => "tls",
-            Self::Https(..) => "https",
+            Self::None => UpstreamTransport::Plain,
+            Self::Tls(_) => UpstreamTransport::Tls,
+            Self::Https(..) => UpstreamTransport::Https,
         }
     }
 }

@@ -110,7 +110,7 @@ impl QuerySample {
             request: event.query.size,
             response: event.response.len(),
             rcode: event.rcode,
-            plugin: event.plugin,
+            plugin: event.answerer.name(),
             duration: Some(event.duration).filter(|duration| !duration.is_zero()),
         }
     }

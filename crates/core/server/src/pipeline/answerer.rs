@@ -4,7 +4,7 @@ use crate::BlockedResponse;
 
 /// The part of a server block to which logs and metrics attribute a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Answerer {
+pub enum Answerer {
     /// No directive has taken the query.
     Nobody,
     /// The resolver, with its upstreams.
@@ -13,20 +13,22 @@ pub(crate) enum Answerer {
     Cache,
     /// The forward policy, which has blocked the query.
     Blocklist,
-    /// Any other directive, such as a query filter, a stage or a source of local names.
+    /// A query filter such as `acl`, which has not let the query pass.
+    Filter(&'static str),
+    /// Any other directive, such as a stage or a source of local names.
     Directive(&'static str),
 }
 
 impl Answerer {
     /// Returns the name of the directive for logs and metrics, which is empty if there is none.
     #[inline]
-    pub(crate) fn name(self) -> &'static str {
+    pub fn name(self) -> &'static str {
         match self {
             Self::Nobody => "",
             Self::Forward => "forward",
             Self::Cache => "cache",
             Self::Blocklist => BlockedResponse::PLUGIN,
-            Self::Directive(name) => name,
+            Self::Filter(name) | Self::Directive(name) => name,
         }
     }
 

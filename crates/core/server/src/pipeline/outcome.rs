@@ -128,7 +128,7 @@ impl QueryOutcome {
             rcode: self.rcode,
             flags: Flags(flags),
             response,
-            plugin: self.answerer.name(),
+            answerer: self.answerer,
             upstream: None,
             ede: self.extended_error().map(|(ede, _)| ede),
             blocked: self.blocked.as_ref(),

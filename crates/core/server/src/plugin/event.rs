@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use portolan_proto::{ExtendedDnsError, Flags, Name, Query, Rcode, Rtype};
 
+use crate::Answerer;
+
 /// The transport protocol of a DNS message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Transport {
@@ -40,8 +42,8 @@ pub struct QueryEvent<'a> {
     pub flags: Flags,
     /// The response; empty if none was sent.
     pub response: &'a [u8],
-    /// The directive that answered; empty if none did.
-    pub plugin: &'static str,
+    /// The part of the server block that answered.
+    pub answerer: Answerer,
     /// The upstream that answered, if the query was forwarded.
     pub upstream: Option<&'a str>,
     /// The extended DNS error, also if the client does not use EDNS and so did not receive it.

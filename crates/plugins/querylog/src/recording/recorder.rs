@@ -62,7 +62,7 @@ impl QueryRecorder {
             directive: if event.is_withheld {
                 "forward"
             } else {
-                event.plugin
+                event.answerer.name()
             },
             source: cause.or(event.upstream).unwrap_or_default(),
             target: target

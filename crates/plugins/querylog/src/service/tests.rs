@@ -2,7 +2,7 @@ use std::path::Path;
 
 use portolan_proto::{Flags, Query, Rcode};
 use portolan_runtime::Tasks;
-use portolan_server::{QueryEvent, QueryLog as _, Transport};
+use portolan_server::{Answerer, QueryEvent, QueryLog as _, Transport};
 use portolan_state::{
     MemberFailure, MemberFailureReason, MemberIdentity, MemberReplies, MemberTransport,
 };
@@ -57,7 +57,7 @@ impl ServiceFixture {
         }));
     }
 
-    fn log(&self, name: &str, plugin: &'static str) {
+    fn log(&self, name: &str, answerer: Answerer) {
         let header = [0, 0, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0];
         let name: Name = name.parse().unwrap();
         let message = [&header, name.as_wire(), &[0, 1, 0, 1]].concat();
@@ -70,7 +70,7 @@ impl ServiceFixture {
             rcode: Some(Rcode::NOERROR),
             flags: Flags::default(),
             response: &[],
-            plugin,
+            answerer,
             upstream: None,
             ede: None,
             blocked: None,
@@ -186,7 +186,7 @@ async fn the_newest_entries_reach_the_disk_at_each_interval() {
     let store = HistoryStorage::Directory(directory.path().to_owned());
     let fixture = ServiceFixture::new(store, Duration::from_millis(50));
     for (count, name) in [(1, "a.example"), (2, "b.example")] {
-        fixture.log(name, "cache");
+        fixture.log(name, Answerer::Cache);
         eventually(async || stored_names(directory.path()).len() == count).await;
     }
 }
@@ -213,8 +213,8 @@ async fn max_size_is_lowered_to_an_eighth_of_the_memory_limit() {
 #[tokio::test]
 async fn only_entries_that_a_container_answered_get_its_name() {
     let fixture = ServiceFixture::new(HistoryStorage::Off, SAVE_INTERVAL);
-    fixture.log("file.example", "hosts");
-    fixture.log("web.example", "docker-cluster");
+    fixture.log("file.example", Answerer::Directive("hosts"));
+    fixture.log("web.example", Answerer::Directive("docker-cluster"));
     eventually(async || fixture.items().await.unwrap()[0].source.is_some()).await;
     let items = fixture.items().await.unwrap();
     let sources: Vec<_> = items.iter().map(|item| item.source.as_deref()).collect();
@@ -226,7 +226,7 @@ async fn the_history_moves_with_the_store_and_clear_removes_the_files_of_both() 
     let directories = [TempDir::new().unwrap(), TempDir::new().unwrap()];
     let store = |index: usize| HistoryStorage::Directory(directories[index].path().to_owned());
     let fixture = ServiceFixture::new(store(0), SAVE_INTERVAL);
-    fixture.log("a.example", "cache");
+    fixture.log("a.example", Answerer::Cache);
     for index in [0, 1, 0, 1] {
         fixture.configure(store(index));
         assert_eq!(fixture.items().await.unwrap().len(), 1);

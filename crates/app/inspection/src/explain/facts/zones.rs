@@ -1,6 +1,6 @@
 //! Collects the facts about the served zones, and how they treat a name.
 
-use portolan_authority::active_zones::{ActiveZone, has_zones};
+use portolan_authority::active_zones::ActiveZone;
 use portolan_proto::{Name, Rtype};
 use portolan_server::{QueryTrace, TraceStepOutcome};
 
@@ -29,7 +29,7 @@ pub fn all(layout: &ActiveConfigSnapshot) -> Vec<ZoneFacts> {
 /// Returns the facts of the zone that answered the traced query, if any.
 pub(crate) fn answering(block: &ActiveServerBlock, trace: &QueryTrace) -> Option<ZoneFacts> {
     let has_zones = |plugin| {
-        has_zones(plugin)
+        block.has_zones(plugin)
             || block
                 .plugins
                 .iter()

@@ -27,7 +27,11 @@ struct RecordingQueryLog(Mutex<Vec<(String, Option<Rcode>, usize)>>);
 
 impl QueryLog for RecordingQueryLog {
     fn log(&self, event: &QueryEvent<'_>) {
-        let entry = (event.plugin.to_owned(), event.rcode, event.response.len());
+        let entry = (
+            event.answerer.name().to_owned(),
+            event.rcode,
+            event.response.len(),
+        );
         self.0.lock().push(entry);
     }
 }
