@@ -4,27 +4,49 @@
 //! `ROUTING_CASES` sets the number of configurations, and `ROUTING_SEED` the seed of the first.
 
 mod generate;
+mod site;
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
 use hickory_proto::rr::RecordType;
 use portolan_proto::Rcode;
-use portolan_testkit::client::DnsClient;
+use portolan_testkit::client::{DnsClient, Query};
+use portolan_testkit::etcd::EtcdCluster;
 use portolan_testkit::random::case_count;
 use portolan_testkit::upstream::ReplyBuilder;
-use portolan_testkit::wait::eventually;
 use serde_json::Value;
 
-use self::generate::{MAX_FORWARDS, NAMES, RoutingCase, ZONES, generate};
+use self::generate::{MAX_FORWARDS, NAMES, RoutingCase, Surroundings, ZONES, generate};
+use self::site::RoutingSite;
 use super::fixture::EngineFixture;
 use super::lists::api_get;
 use crate::cli::fixture::run;
 use crate::dns::upstream::ScriptedUpstream;
 use crate::server::TestServer;
 
-const DEFAULT_CASES: u64 = 12;
+const DEFAULT_CASES: u64 = 16;
+
+/// The directives that answer from local data.
+const SOURCES: [&str; 12] = [
+    "hosts",
+    "custom-records",
+    "pool",
+    "k8s_gateway",
+    "file",
+    "auto",
+    "secondary",
+    "zone",
+    "etcd",
+    "docker-cluster",
+    "traefik-externals",
+    "dynupdate",
+];
+
+/// The time to wait before concluding that a query was dropped.
+const SILENCE: Duration = Duration::from_millis(20);
 
 /// The number of times each verdict was seen. A generator that never produces one would test
 /// nothing.
@@ -37,7 +59,7 @@ struct VerdictCoverage {
 }
 
 #[test]
-#[ignore = "needs cpu-time"]
+#[ignore = "needs cpu-time, etcd"]
 fn records_check_and_explain_agree_with_the_answers() -> anyhow::Result<()> {
     let variable = |name, default| std::env::var(name).map_or(Ok(default), |text| text.parse());
     let first: u64 = variable("ROUTING_SEED", 1)?;
@@ -52,13 +74,22 @@ fn records_check_and_explain_agree_with_the_answers() -> anyhow::Result<()> {
     let addresses: Vec<SocketAddr> = upstreams.iter().map(|it| it.addr()).collect();
     let mut coverage = VerdictCoverage::default();
     let mut failures = Vec::new();
+    let etcd = EtcdCluster::start(1)?;
     for seed in first..first + cases {
         let engine = EngineFixture::start()?;
-        let case = generate(seed, &addresses, &engine.host());
-        if let Err(error) = try_case(&case, &engine, &mut coverage) {
+        let etcd_path = format!("/case{seed}");
+        let surroundings = Surroundings {
+            upstreams: &addresses,
+            engine: &engine.host(),
+            etcd: &format!("{}\npath {etcd_path}", etcd.endpoint_property()),
+        };
+        let case = generate(seed, &surroundings);
+        let result = RoutingSite::start(&case, &engine, &etcd, &etcd_path)
+            .and_then(|site| compare_all(&case, &site, &mut coverage));
+        if let Err(error) = result {
             failures.push(format!(
-                "ROUTING_SEED={seed} ROUTING_CASES=1: {error:#}\n{}{:?}\n{:?}\n",
-                case.corefile, case.containers, case.files
+                "ROUTING_SEED={seed} ROUTING_CASES=1: {error:#}\n{}{case:?}\n",
+                case.corefile
             ));
         }
     }
@@ -76,30 +107,39 @@ fn records_check_and_explain_agree_with_the_answers() -> anyhow::Result<()> {
     Ok(())
 }
 
-fn try_case(
+#[test]
+fn the_usual_cases_contain_every_kind_of_source() {
+    let surroundings = Surroundings {
+        upstreams: &[SocketAddr::from(([127, 0, 0, 1], 9)); MAX_FORWARDS as usize],
+        engine: "",
+        etcd: "",
+    };
+    let corefiles: String = (1..=DEFAULT_CASES)
+        .map(|seed| generate(seed, &surroundings).corefile)
+        .collect();
+    let directives: BTreeSet<&str> = corefiles
+        .lines()
+        .filter_map(|line| line.split(' ').next())
+        .collect();
+    for source in SOURCES {
+        assert!(directives.contains(source), "no case has {source}");
+    }
+}
+
+fn compare_all(
     case: &RoutingCase,
-    engine: &EngineFixture,
+    site: &RoutingSite,
     coverage: &mut VerdictCoverage,
 ) -> anyhow::Result<()> {
-    for (number, (name, address)) in case.containers.iter().enumerate() {
-        let labels = [("joyride.host.name", *name), ("portolan.target", address)];
-        engine.run_with(&format!("c{number}"), &labels);
-    }
-    let fixture = TestServer::start_with(&case.corefile, |launch, _| {
-        case.files
-            .iter()
-            .fold(launch, |launch, (name, text)| launch.file(name, text))
-    })?;
-    let is_ready = || (api_get(&fixture, "status").ok()?["ready"] == true).then_some(());
-    eventually(is_ready).with_context(|| fixture.output())?;
+    let fixture = &site.server;
     let mut answered = BTreeSet::new();
     for listener in &case.listeners {
         for name in query_names() {
-            answered.extend(compare_explain(&fixture, listener, &name)?);
+            answered.extend(compare_explain(fixture, listener, &name)?);
         }
     }
-    compare_records(case, &fixture, &answered, coverage)?;
-    compare_check(case, &fixture, &answered, coverage)
+    compare_records(case, fixture, &answered, coverage)?;
+    compare_check(case, site, &answered, coverage)
 }
 
 /// Returns the names of all sources, and unused names at and below every place where the path of
@@ -131,6 +171,20 @@ fn compare_explain(
     name: &str,
 ) -> anyhow::Result<BTreeSet<String>> {
     let server = SocketAddr::new(listener.parse()?, fixture.ports.dns);
+    let explained = api_get(
+        fixture,
+        &format!("explain?name={name}&to={server}&resolve=true"),
+    )?;
+    if explained["rcode"].is_null() {
+        let query = Query::new(name, RecordType::A).encode()?;
+        let response = DnsClient::udp(server).timeout(SILENCE).exchange(&query)?;
+        ensure!(
+            response.is_none(),
+            "clients get a response, but explain says {explained}"
+        );
+        return Ok(BTreeSet::new());
+    }
+
     let response = DnsClient::udp(server).query(name, RecordType::A)?;
     let rcode = Rcode(response.metadata.response_code.into()).to_string();
     let addresses: BTreeSet<String> = response
@@ -139,10 +193,6 @@ fn compare_explain(
         .map(|it| it.data.to_string())
         .collect();
 
-    let explained = api_get(
-        fixture,
-        &format!("explain?name={name}&to={server}&resolve=true"),
-    )?;
     let values: BTreeSet<String> = list(&explained["records"])
         .filter_map(|record| record.as_str()?.rsplit(' ').next())
         .map(str::to_owned)
@@ -153,7 +203,9 @@ fn compare_explain(
     );
     let steps = || list(&explained["steps"]);
     let is_forwarded = addresses.iter().any(|it| it.starts_with("198.51."));
-    let forwards = steps().any(|it| it["step"] == "forward" && it["result"] == "answers");
+    let forwards = steps().any(|step| {
+        (step["step"] == "forward" || step["step"] == "cache") && step["result"] == "answers"
+    });
     ensure!(
         is_forwarded == forwards,
         "clients get {addresses:?}: {explained}"
@@ -187,8 +239,10 @@ fn compare_records(
         } else {
             // A wildcard that is hidden by a zone may still match a name that falls through.
             let is_wildcard = row["name"].as_str().is_some_and(|it| it.starts_with('*'));
+            // A key in etcd also answers for the names above its own.
+            let is_in_etcd = row["stage"] == "etcd";
             ensure!(
-                !is_answered || is_wildcard && case.has_zone_fallthrough,
+                !is_answered || is_in_etcd || is_wildcard && case.has_zone_fallthrough,
                 "clients get {row}"
             );
             coverage.hidden += 1;
@@ -207,20 +261,18 @@ fn compare_records(
 /// Checks that `check` and `status` call a directive unreachable if, and only if, it never answers.
 fn compare_check(
     case: &RoutingCase,
-    fixture: &TestServer,
+    site: &RoutingSite,
     answered: &BTreeSet<String>,
     coverage: &mut VerdictCoverage,
 ) -> anyhow::Result<()> {
-    let corefile = fixture.ports.fill(&case.corefile);
-    let files: Vec<_> = case
+    let files: Vec<_> = site
         .files
         .iter()
         .map(|(name, text)| (&**name, &**text))
-        .chain([("Corefile", &*corefile)])
         .collect();
     let checked = run(&["check", "Corefile"], &files)?;
     checked.ensure_code(0)?;
-    let status = api_get(fixture, "status")?;
+    let status = api_get(&site.server, "status")?;
     for (line, prefix) in &case.directives {
         let position = format!("Corefile:{line}:1");
         let is_its_line = |text: &&str| text.split_whitespace().nth(2) == Some(&position);
@@ -235,7 +287,7 @@ fn compare_check(
         } else {
             // `check` reads no names, and assumes that a rewritten query can be for any of them.
             // It also counts a zone as reached if a zone below it gets all of its queries.
-            let may_be_nested = prefix.starts_with("172.") && case.files.len() > 1;
+            let may_be_nested = prefix.starts_with("172.") && case.zones > 1;
             let may_be_starved = case.has_wildcards || case.has_rewrites || may_be_nested;
             ensure!(
                 answers || may_be_starved,
@@ -249,8 +301,17 @@ fn compare_check(
                     .as_str()
                     .is_some_and(|it| it.ends_with(&position))
         });
+        // `status` reports only one of the directives that have the same cause.
+        let cause = verdict
+            .split_once(" - ")
+            .map_or(verdict, |(_, cause)| cause);
+        let has_own_cause = checked.stdout.matches(cause).count() == 1;
         ensure!(
-            if is_problem { !answers } else { !is_never },
+            if is_problem {
+                !answers
+            } else {
+                !(is_never && has_own_cause)
+            },
             "{verdict}: {status}"
         );
     }

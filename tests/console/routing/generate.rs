@@ -1,5 +1,7 @@
 //! Generates random configurations in which every record and every upstream has its own address.
 
+mod sources;
+
 use std::fmt::Write as _;
 use std::net::SocketAddr;
 
@@ -34,6 +36,9 @@ const WILDCARDS: [&str; 4] = [
     "*.example.net.",
 ];
 
+/// The placeholder in a Corefile for the address of the primary server.
+pub(super) const PRIMARY: &str = "@primary";
+
 const BINDS: [&str; 4] = ["127.0.0.1", "127.0.0.1", "127.0.0.2", "127.0.0.1 127.0.0.2"];
 
 /// A generated configuration, with the facts that the test needs to check it.
@@ -43,7 +48,15 @@ pub(super) struct RoutingCase {
     pub(super) files: Vec<(String, String)>,
     /// The name and the address of each container.
     pub(super) containers: Vec<(&'static str, String)>,
-    /// The line of each `forward` and `file`, and the prefix of the addresses that only that
+    /// The name and the address of the custom record, the Ingress and the key in etcd, if there are any.
+    pub(super) custom_record: Option<(&'static str, String)>,
+    pub(super) ingress: Option<(&'static str, String)>,
+    pub(super) etcd_record: Option<(&'static str, String)>,
+    /// The apex and the text of the zone that the primary at [`PRIMARY`] has to serve.
+    pub(super) primary_zone: Option<(&'static str, String)>,
+    /// The number of zones that the directives provide.
+    pub(super) zones: usize,
+    /// The line of each `forward`, `file` and `secondary`, and the prefix of the addresses that only that
     /// directive returns.
     pub(super) directives: Vec<(usize, String)>,
     pub(super) listeners: Vec<&'static str>,
@@ -54,21 +67,33 @@ pub(super) struct RoutingCase {
     pub(super) has_zone_fallthrough: bool,
 }
 
+/// The servers that a configuration can refer to.
+pub(super) struct Surroundings<'a> {
+    /// The upstream at index N answers 198.51.N.1.
+    pub(super) upstreams: &'a [SocketAddr],
+    /// The address of the Docker Engine.
+    pub(super) engine: &'a str,
+    /// The properties of an `etcd` directive that select the server and the keys of this case.
+    pub(super) etcd: &'a str,
+}
+
 struct RoutingCaseGenerator<'a> {
     random: SeededRng,
     case: RoutingCase,
-    /// The upstream at index N answers 198.51.N.1.
-    upstreams: &'a [SocketAddr],
+    surroundings: &'a Surroundings<'a>,
+    /// The zones for which the current block has a `file` directive.
+    zones_with_file: Vec<&'static str>,
     forwards: usize,
     addresses: u8,
 }
 
-/// Returns the configuration for a seed. `engine` is the address of the Docker Engine.
-pub(super) fn generate(seed: u64, upstreams: &[SocketAddr], engine: &str) -> RoutingCase {
+/// Returns the configuration for a seed.
+pub(super) fn generate(seed: u64, surroundings: &Surroundings<'_>) -> RoutingCase {
     let mut generator = RoutingCaseGenerator {
         random: SeededRng::new(seed),
         case: RoutingCase::default(),
-        upstreams,
+        surroundings,
+        zones_with_file: Vec::new(),
         forwards: 0,
         addresses: 0,
     };
@@ -76,18 +101,28 @@ pub(super) fn generate(seed: u64, upstreams: &[SocketAddr], engine: &str) -> Rou
     let mut unused = ZONES.to_vec();
     let blocks = 1 + generator.random.below(3);
     let with_docker = generator.random.below(blocks + 1);
+    let with_further_sources = generator.random.below(blocks);
     for index in 0..blocks {
         let mut zones = vec![unused.remove(generator.random.below(unused.len().min(3)))];
         if index < 2 && generator.random.chance(25) {
             zones.push(unused.remove(generator.random.below(unused.len())));
         }
-        generator.block(&zones, (index == with_docker).then_some(engine));
+        generator.open_block(&zones);
+        generator.common_sources(&zones);
+        if index == with_docker {
+            generator.containers();
+        }
+        if index == with_further_sources {
+            generator.further_sources(&zones);
+        }
+        generator.close_block();
     }
     generator.case
 }
 
 impl RoutingCaseGenerator<'_> {
-    fn block(&mut self, zones: &[&str], engine: Option<&str>) {
+    fn open_block(&mut self, zones: &[&str]) {
+        self.zones_with_file.clear();
         let is_first = self.case.corefile.is_empty();
         let keys: Vec<String> = zones.iter().map(|zone| format!("{zone}:@dns")).collect();
         let bind = self.random.pick(&BINDS);
@@ -101,6 +136,10 @@ impl RoutingCaseGenerator<'_> {
             self.write("health 127.0.0.1:@health");
         }
         self.rewrite_and_template();
+    }
+
+    /// Adds the sources that any number of blocks may have.
+    fn common_sources(&mut self, zones: &[&str]) {
         self.hosts();
         if self.random.chance(40) {
             let name = self.name();
@@ -111,20 +150,29 @@ impl RoutingCaseGenerator<'_> {
             }
         }
         self.zone_files();
-        if let Some(engine) = engine {
-            let fallthrough = self.fallthrough();
-            self.write(&format!(
-                "docker-cluster {{\ndocker_socket {engine}\nhost_ip 192.0.2.10\n\
+    }
+
+    fn containers(&mut self) {
+        let engine = self.surroundings.engine;
+        let fallthrough = self.fallthrough();
+        self.write(&format!(
+            "docker-cluster {{\ndocker_socket {engine}\nhost_ip 192.0.2.10\n\
                  unknown_action nxdomain\n{fallthrough}\n}}"
-            ));
-            for _ in 0..3 {
-                let container = (self.name(), self.address());
-                self.case.containers.push(container);
-            }
+        ));
+        for _ in 0..3 {
+            let container = (self.name(), self.address());
+            self.case.containers.push(container);
+        }
+    }
+
+    /// Ends a block with its `cache` and `forward` directives.
+    fn close_block(&mut self) {
+        if self.random.chance(30) {
+            self.write("cache");
         }
         for _ in 0..self.random.below(3) {
             let zone = self.zone();
-            let upstream = self.upstreams[self.forwards];
+            let upstream = self.surroundings.upstreams[self.forwards];
             let except = if self.random.chance(20) {
                 format!(" {{\nexcept {}\n}}", self.random.pick(&ZONES[2..]))
             } else {
@@ -185,28 +233,40 @@ impl RoutingCaseGenerator<'_> {
             if !self.random.chance(15) {
                 continue;
             }
-            let number = self.case.files.len();
-            let mut text =
-                "$TTL 60\n@ SOA ns.test. admin.test. 1 60 60 60 60\n@ NS ns.test.\n".to_owned();
-            let _ = writeln!(text, "own A 172.16.{number}.1");
-            // A block may get the queries for this part of the zone only.
-            if *zone == "example.org." {
-                let _ = writeln!(text, "own.lab A 172.16.{number}.3");
-            }
-            let name = self.name();
-            if is_within(name.trim_start_matches("*."), zone) {
-                let _ = writeln!(text, "{name} A 172.16.{number}.2");
-            }
-            self.case.files.push((format!("db{number}"), text));
-            let fallthrough = if self.random.chance(30) {
-                "fallthrough"
-            } else {
-                ""
-            };
-            self.case.has_zone_fallthrough |= !fallthrough.is_empty();
-            self.directive(format!("172.16.{number}."));
-            self.write(&format!("file db{number} {zone} {{\n{fallthrough}\n}}"));
+            let (prefix, text) = self.zone_text(zone);
+            let file = format!("db{}", self.case.zones);
+            let fallthrough = self.zone_fallthrough();
+            self.directive(prefix);
+            self.write(&format!("file {file} {zone} {{\n{fallthrough}\n}}"));
+            self.case.files.push((file, text));
+            self.zones_with_file.push(zone);
         }
+    }
+
+    /// Returns the prefix of the addresses in a new zone, and the text of its file.
+    fn zone_text(&mut self, zone: &str) -> (String, String) {
+        let prefix = format!("172.16.{}.", self.case.zones);
+        self.case.zones += 1;
+        let mut text =
+            "$TTL 60\n@ SOA ns.test. admin.test. 1 60 60 60 60\n@ NS ns.test.\n".to_owned();
+        let _ = writeln!(text, "own A {prefix}1");
+        // A block may get the queries for this part of the zone only.
+        if zone == "example.org." {
+            let _ = writeln!(text, "own.lab A {prefix}3");
+        }
+        let name = self.name();
+        if is_within(name.trim_start_matches("*."), zone) {
+            let _ = writeln!(text, "{name} A {prefix}2");
+        }
+        (prefix, text)
+    }
+
+    fn zone_fallthrough(&mut self) -> &'static str {
+        if !self.random.chance(30) {
+            return "";
+        }
+        self.case.has_zone_fallthrough = true;
+        "fallthrough"
     }
 
     fn fallthrough(&mut self) -> String {

@@ -37,12 +37,18 @@ impl RuntimeServerBlock {
 
     /// Returns whether a stage such as `template` answers before zones and local names.
     pub fn intercepts(&self, name: &Name, qtype: Rtype) -> bool {
-        any_answers(self.early_stages(), name, qtype)
+        first_to_answer(self.early_stages(), name, qtype).is_some()
     }
 
     /// Returns whether a zone answers, so that the record table is not searched.
     pub fn answers_from_zone(&self, name: &Name, qtype: Rtype) -> bool {
-        any_answers(self.zones(), name, qtype)
+        self.answering_zone_directive(name, qtype).is_some()
+    }
+
+    /// Returns the directive that answers before the record table is searched, if any does: one with
+    /// zones, or that of a plugin.
+    pub fn answering_zone_directive(&self, name: &Name, qtype: Rtype) -> Option<&'static str> {
+        first_to_answer(self.zones(), name, qtype)
     }
 
     /// Returns whether the record table layer `layer` is searched for this name and type.
@@ -79,14 +85,26 @@ impl RuntimeServerBlock {
     }
 }
 
-fn any_answers(stages: &[Arc<dyn QueryStage>], name: &Name, qtype: Rtype) -> bool {
-    let answers = |request: &DnsRequest<'_>| {
+/// Returns the directive of the first of `stages` that does not pass a query on.
+fn first_to_answer(
+    stages: &[Arc<dyn QueryStage>],
+    name: &Name,
+    qtype: Rtype,
+) -> Option<&'static str> {
+    if stages.is_empty() {
+        return None;
+    }
+    with_request(name, qtype, |request| {
         stages
             .iter()
-            .map(|stage| stage.answer(request))
-            .any(|result| !matches!(result, QueryStageResult::Next | QueryStageResult::Denied(_)))
-    };
-    !stages.is_empty() && with_request(name, qtype, answers) == Some(true)
+            .find(|stage| {
+                !matches!(
+                    stage.answer(request),
+                    QueryStageResult::Next | QueryStageResult::Denied(_)
+                )
+            })
+            .map(|stage| stage.plugin())
+    })?
 }
 
 /// Calls `f` with a simulated UDP query from localhost. Returns `None` if that query does not

@@ -99,10 +99,7 @@ fn hidden_reason(
                 return Some(UnservedRecordReason::EarlierStage);
             }
             if !etcd.directive().is_exact {
-                // A zone answers for its own names, and `etcd` passes on those of `hosts`.
-                let zone = block.zones.enclosing(qname).and_then(|it| it.content.ok());
-                let is_in_zone = zone.is_some_and(|zone| zone.rrset(qname, rtype).is_some());
-                let is_served = !is_in_zone && running.answers_from_zone(qname, rtype);
+                let is_served = running.answering_zone_directive(qname, rtype) == Some(PLUGIN);
                 return (!is_served).then_some(UnservedRecordReason::EarlierStage);
             }
             let Ok(zone) = block.zones.enclosing(name)?.content else {
