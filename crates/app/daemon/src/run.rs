@@ -38,7 +38,7 @@ use self::admin_ports::{ADMIN_RETRY_INTERVAL, AdminPlan, ContainerPorts};
 use self::config_input::ConfigInput;
 use self::digests::{ConfigDigests, ReloadCounters};
 use self::listeners::LoggedListeners;
-use self::process_log::ProcessLog;
+use self::process_log::{ProcessLog, log_panics};
 use crate::admin::reload::{MAX_QUEUED_RELOADS, ReloadRequest};
 use crate::bindings::BindAddressWatcher;
 use crate::generation::{ConfigGeneration, ListenPlan};
@@ -176,12 +176,12 @@ pub fn serve(options: &ServerOptions, plugins: &[PluginFactory]) -> anyhow::Resu
             .await
         };
         match signals.during(Box::pin(starting)).await {
-            Ok((supervisor, waiting)) => {
+            Ok((supervisor, next_signal)) => {
                 let supervisor = supervisor?;
                 let pidfile = options.pidfile.as_deref();
                 announcement.finish();
                 low_priority.lower_priority();
-                Ok(Box::pin(supervisor.run(pidfile, signals, waiting)).await)
+                Ok(Box::pin(supervisor.run(pidfile, signals, next_signal)).await)
             }
             // Nothing is being served yet, so there is nothing to drain.
             Err(_stop) => Ok(ExitCode::SUCCESS),
@@ -226,10 +226,10 @@ impl Supervisor {
         metrics: &MetricsRegistry,
         services: SharedServices,
     ) -> anyhow::Result<Self> {
-        let log = ProcessLog::start(log, metrics.panics().clone());
+        let has_stack_traces = log_panics(metrics.panics().clone());
         let readiness = services.sources.readiness.clone();
         // `/ready` is served before the socket for commands, the pid file and the stored state are.
-        let starting = readiness.latch("startup");
+        let startup_latch = readiness.latch("startup");
         if privilege_drop.is_some() {
             // The ports are opened as root, but stored rules and records are read as the final
             // user.
@@ -262,14 +262,15 @@ impl Supervisor {
             container_ports,
             listener_log: LoggedListeners::default(),
             readiness,
-            log,
+            // Not taken over earlier, so that it outlives `services` if a step above fails.
+            log: ProcessLog::new(log, has_stack_traces),
             counters,
         };
 
         log_warnings(&loaded);
         supervisor.input.note_origin();
         supervisor.put_settings_on_standby();
-        let zones = supervisor.apply(&loaded, START_LOAD_TIMEOUT).await?;
+        let banner_lines = supervisor.apply(&loaded, START_LOAD_TIMEOUT).await?;
         supervisor.write_pid_file();
         supervisor
             .continue_as_final_user(privilege_drop, &loaded.config)
@@ -279,8 +280,8 @@ impl Supervisor {
         supervisor.report_crashes(&loaded.config).await;
         // Commands take the socket as the sign that they can read and change the stored state.
         supervisor.open_command_socket();
-        drop(starting);
-        print_banner(&zones);
+        drop(startup_latch);
+        print_banner(&banner_lines);
         supervisor
             .counters
             .loaded(&supervisor.input.digests.current);
@@ -325,7 +326,7 @@ impl Supervisor {
     ) -> anyhow::Result<Vec<String>> {
         let config = &loaded.config;
         self.input.watch_writers(config).await;
-        let zones = Box::pin(self.install(config, load_timeout)).await?;
+        let banner_lines = Box::pin(self.install(config, load_timeout)).await?;
         self.input.note_origin();
         self.update_state(config).await;
         self.input.digests = ConfigDigests {
@@ -341,7 +342,7 @@ impl Supervisor {
         let warnings = problems::config_warnings(&self.input.origin.to_string(), loaded);
         self.problems
             .replace_with(problems::CONFIG_WARNINGS, warnings, |_| ());
-        Ok(zones)
+        Ok(banner_lines)
     }
 
     /// Applies the active configuration again, because an interface has gained an address.
@@ -473,13 +474,13 @@ impl Supervisor {
         Ok(())
     }
 
-    /// Handles signals and timers until shutdown. `waiting` is a signal that arrived during
+    /// Handles signals and timers until shutdown. `next_signal` is a signal that arrived during
     /// startup.
     async fn run(
         mut self,
         pidfile: Option<&Path>,
         mut signals: SignalListener,
-        mut waiting: Option<SignalRequest>,
+        mut next_signal: Option<SignalRequest>,
     ) -> ExitCode {
         let mut admin_retry = tokio::time::interval(ADMIN_RETRY_INTERVAL);
         admin_retry.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -488,7 +489,7 @@ impl Supervisor {
         let mut inspection_timer = pin!(tick(inspect::MIN_INTERVAL));
 
         let code = loop {
-            let event = match waiting.take() {
+            let event = match next_signal.take() {
                 Some(request) => Event::Signal(request),
                 None => tokio::select! {
                     request = signals.next() => Event::Signal(request),
@@ -509,26 +510,26 @@ impl Supervisor {
                 Event::Signal(SignalRequest::Reload(signal)) => {
                     // The log has the result.
                     let reload = async { drop(self.reload_now(signal).await) };
-                    waiting = signals.until_stop(reload).await;
+                    next_signal = signals.until_stop(reload).await;
                     reload_timer.set(self.input.reload_timer());
                 }
                 Event::ReloadDue => {
-                    waiting = signals.until_stop(self.reload_if_changed()).await;
+                    next_signal = signals.until_stop(self.reload_if_changed()).await;
                     reload_timer.set(self.input.reload_timer());
                 }
                 Event::ReloadCommand(request) => {
-                    waiting = signals.until_stop(self.answer_reload(request)).await;
+                    next_signal = signals.until_stop(self.answer_reload(request)).await;
                     reload_timer.set(self.input.reload_timer());
                 }
                 Event::AdminRetryDue => self.retry_admin_ports(),
                 Event::ContainerPortsChanged => self.apply_container_ports(),
                 Event::NewBindAddress(config) => {
-                    waiting = Box::pin(signals.until_stop(self.rebind(&config))).await;
+                    next_signal = Box::pin(signals.until_stop(self.rebind(&config))).await;
                 }
                 Event::InspectionDue => {
                     let mut interval = inspect::MIN_INTERVAL;
                     let checks = async { interval = self.inspect().await };
-                    waiting = signals.until_stop(checks).await;
+                    next_signal = signals.until_stop(checks).await;
                     inspection_timer.set(tick(interval));
                 }
                 Event::Signal(SignalRequest::Quit) => break ExitCode::SUCCESS,

@@ -19,11 +19,17 @@ pub(super) struct ProcessLog {
     dropped_lines: u64,
 }
 
+/// Installs the hook that logs panics and counts them in `panics`. Returns the switch that adds
+/// stack traces.
+pub(super) fn log_panics(panics: IntCounter) -> Arc<AtomicBool> {
+    let has_stack_traces = Arc::new(AtomicBool::new(false));
+    hook_panics(panics, Arc::clone(&has_stack_traces));
+    has_stack_traces
+}
+
 impl ProcessLog {
-    /// Takes over the log, and installs the hook that logs panics and counts them in `panics`.
-    pub(super) fn start(guard: LogGuard, panics: IntCounter) -> Self {
-        let has_stack_traces = Arc::new(AtomicBool::new(false));
-        hook_panics(panics, Arc::clone(&has_stack_traces));
+    /// Takes over the log, and the switch that [`log_panics`] has returned.
+    pub(super) fn new(guard: LogGuard, has_stack_traces: Arc<AtomicBool>) -> Self {
         Self {
             guard,
             has_stack_traces,
