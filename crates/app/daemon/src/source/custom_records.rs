@@ -45,6 +45,10 @@ impl RecordSourceConfig for CustomRecordsConfig {
         self.directive.describe()
     }
 
+    fn plugin(&self) -> &'static str {
+        PLUGIN
+    }
+
     fn position(&self) -> &SourcePosition {
         &self.directive.position
     }

@@ -38,9 +38,7 @@ pub(crate) trait RecordSourceConfig {
     fn describe(&self) -> SourceDescription;
 
     /// Returns the name of the directive.
-    fn plugin(&self) -> &'static str {
-        self.describe().name
-    }
+    fn plugin(&self) -> &'static str;
 
     /// Returns the position of the directive in the configuration.
     fn position(&self) -> &SourcePosition;

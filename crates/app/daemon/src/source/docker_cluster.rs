@@ -94,6 +94,8 @@ struct FollowedHost {
     users: watch::Sender<usize>,
 }
 
+const PLUGIN: &str = "docker-cluster";
+
 impl DockerClusterDirective {
     pub(super) fn register(registry: &Registry) -> anyhow::Result<Self> {
         let metrics = docker::DockerMetrics::register(registry)?;
@@ -120,6 +122,10 @@ impl SingleSourceDirective for DockerClusterDirective {
 impl RecordSourceConfig for DockerSourceConfig {
     fn describe(&self) -> SourceDescription {
         self.directive.describe()
+    }
+
+    fn plugin(&self) -> &'static str {
+        PLUGIN
     }
 
     fn position(&self) -> &SourcePosition {
@@ -325,13 +331,13 @@ impl DockerSourceConfig {
         let serves_host = host_names
             .as_ref()
             .is_some_and(docker::HostNames::needs_address);
-        let users = watch::Sender::new(usize::from(serves_containers || serves_host));
+        let address_users = watch::Sender::new(usize::from(serves_containers || serves_host));
 
         let consumer = HostAddressConsumer {
-            plugin: self.plugin(),
+            plugin: PLUGIN,
             lost: "container names without portolan.target have no address",
         };
-        let report = HostAddressReporter::new(users.subscribe());
+        let report = HostAddressReporter::new(address_users.subscribe());
         let host = context.host();
         let addresses = consumer.follow_with(&settings.host, report, &host);
 
@@ -340,7 +346,10 @@ impl DockerSourceConfig {
             let table = context.services.builder.batches();
             names.serve(addresses.clone(), layers, table, &host).await;
         }
-        FollowedHost { addresses, users }
+        FollowedHost {
+            addresses,
+            users: address_users,
+        }
     }
 
     /// Starts a watcher for each engine of a set.

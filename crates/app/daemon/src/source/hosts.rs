@@ -56,6 +56,10 @@ impl RecordSourceConfig for HostsSourceConfig {
         self.directive.describe()
     }
 
+    fn plugin(&self) -> &'static str {
+        files::hosts::directive::FORM.name()
+    }
+
     fn position(&self) -> &SourcePosition {
         &self.directive.position
     }

@@ -7,7 +7,7 @@ use portolan_corefile::source::SourceDescription;
 use portolan_corefile::unknown_action::UnknownNameAction;
 use portolan_inspection::RecordSourceInspector;
 use portolan_kubernetes::{
-    ApiCredentialSource, K8sGateway, KubernetesClients, KubernetesRecordSink,
+    ApiCredentialSource, K8sGateway, KubernetesClients, KubernetesRecordSink, PLUGIN,
 };
 use portolan_server::LocalRecordLayer;
 use portolan_table::{LoadState, TableLayerId, WildcardDepth};
@@ -63,6 +63,10 @@ impl RecordSourceDirective for K8sGatewayDirective {
 impl RecordSourceConfig for K8sGatewaySourceConfig {
     fn describe(&self) -> SourceDescription {
         self.directive.describe()
+    }
+
+    fn plugin(&self) -> &'static str {
+        PLUGIN
     }
 
     fn position(&self) -> &SourcePosition {

@@ -50,6 +50,10 @@ impl RecordSourceConfig for PoolSourceConfig {
         self.description.value.clone()
     }
 
+    fn plugin(&self) -> &'static str {
+        self.description.value.name
+    }
+
     fn position(&self) -> &SourcePosition {
         &self.description.position
     }

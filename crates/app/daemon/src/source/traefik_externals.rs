@@ -71,6 +71,10 @@ impl RecordSourceConfig for TraefikSourceConfig {
         self.directive.describe()
     }
 
+    fn plugin(&self) -> &'static str {
+        PLUGIN
+    }
+
     fn position(&self) -> &SourcePosition {
         &self.directive.position
     }
