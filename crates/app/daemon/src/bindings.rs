@@ -46,19 +46,13 @@ impl BindAddressWatcher {
     /// Starts watching the host's addresses for the `bind` directives of `config`, which has just
     /// been applied.
     pub(crate) fn follow(&mut self, config: &ValidatedConfig) {
-        let can_change = config
+        let needs_watching = config
             .blocks
             .iter()
             .flat_map(|block| &block.bind)
             .flat_map(|bind| &bind.addresses)
-            .any(|target| match target {
-                BindTarget::Address {
-                    address,
-                    scope: None,
-                } => !address.is_unspecified(),
-                _ => true,
-            });
-        self.config = can_change.then(|| Arc::new(config.clone()));
+            .any(can_come_and_go);
+        self.config = needs_watching.then(|| Arc::new(config.clone()));
         self.due = next_tick(now(), CHECK_INTERVAL);
         self.reporter.clear(problems::BIND_FAILED, "");
         if let Ok(interfaces) = interfaces() {
@@ -123,6 +117,17 @@ impl BindAddressWatcher {
     }
 }
 
+/// Returns whether the host can gain or lose `target`. It always has the wildcard addresses.
+fn can_come_and_go(target: &BindTarget) -> bool {
+    match target {
+        BindTarget::Address {
+            address,
+            scope: None,
+        } => !address.is_unspecified(),
+        _ => true,
+    }
+}
+
 /// Returns the `bind` directive that keeps all other machines from a server that is set up for them:
 /// it blocks names at the standard port, and offers its console to the network. A server for its own
 /// host, or one behind another DNS server, differs in one of these.
@@ -130,7 +135,7 @@ fn loopback_only_bind<'c>(
     config: &'c ValidatedConfig,
     interfaces: &[HostInterfaceAddress],
 ) -> Option<&'c SourcePosition> {
-    let is_loopback = |block: &Located<ServerBlock>| {
+    let is_only_on_loopback_port_53 = |block: &Located<ServerBlock>| {
         block.keys.iter().all(|key| {
             let listeners = bind::listeners_among(&block.bind, key.scheme, key.port, interfaces)
                 .unwrap_or_default();
@@ -143,16 +148,19 @@ fn loopback_only_bind<'c>(
         .blocks
         .iter()
         .filter_map(|block| block.health.as_ref());
-    let is_for_network = config.any_plugin(|effects| effects.uses_shared_settings)
+    let is_meant_for_other_hosts = config.any_plugin(|effects| effects.uses_shared_settings)
         && consoles.any(|health| !is_loopback_host(&health.address.host));
     // A missing address or interface has its own problem.
-    let is_complete = config
+    let has_all_targets = config
         .blocks
         .iter()
         .all(|block| find_problems(&block.bind, interfaces).is_empty());
-    let first = config.blocks.first()?.bind.first()?;
-    (is_for_network && is_complete && config.blocks.iter().all(is_loopback))
-        .then_some(&first.position)
+    let first_bind = config.blocks.first()?.bind.first()?;
+    if !is_meant_for_other_hosts || !has_all_targets {
+        return None;
+    }
+    let is_unreachable = config.blocks.iter().all(is_only_on_loopback_port_53);
+    is_unreachable.then_some(&first_bind.position)
 }
 
 fn is_loopback_host(host: &str) -> bool {
@@ -240,7 +248,8 @@ fn has_address(address: IpAddr, interfaces: &[HostInterfaceAddress]) -> bool {
     // unless the system lets programs bind to any address.
     let family = if address.is_ipv4() { "ipv4" } else { "ipv6" };
     let setting = fs::read_to_string(format!("/proc/sys/net/{family}/ip_nonlocal_bind"));
-    if setting.is_ok_and(|it| it.trim() == "1") {
+    let can_bind_any_address = setting.is_ok_and(|value| value.trim() == "1");
+    if can_bind_any_address {
         address.is_loopback() || address.is_unspecified()
     } else {
         !UdpSocket::bind((address, 0)).is_err_and(|error| {

@@ -79,10 +79,12 @@ async fn watch_clock(
             problems.replace(kind, problem.clone().filter(|problem| problem.kind == kind));
         }
 
-        let has_doubt_ended =
-            std::mem::replace(&mut was_in_doubt, problem.is_some()) && problem.is_none();
-        let is_due = is_needed && (has_doubt_ended || next_save <= now());
-        if is_due && let Some(trusted) = trusted_time() {
+        let is_in_doubt = problem.is_some();
+        let has_doubt_ended = was_in_doubt && !is_in_doubt;
+        was_in_doubt = is_in_doubt;
+
+        let is_save_due = is_needed && (has_doubt_ended || next_save <= now());
+        if is_save_due && let Some(trusted) = trusted_time() {
             next_save = now() + SAVE_INTERVAL;
             let file = Arc::clone(&file);
             // The stores report a disk that cannot be written, and an older time is still a lower bound.

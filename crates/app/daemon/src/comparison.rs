@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_config::ValidatedConfig;
-use portolan_members::{MemberReports, RequestSchedule};
+use portolan_members::{MemberReports, MemberRevisions, RequestSchedule};
 use portolan_problems::{Problem, ProblemKind, ProblemReporter};
 use portolan_proto::{Name, Rdata};
 use portolan_runtime::clock::{now, tick};
@@ -90,47 +90,60 @@ async fn compare_periodically(
     reports: Arc<MemberReports>,
 ) {
     let reporter = ProblemReporter::new();
-    let mut intervals = Backoff::new(FIRST_INTERVAL, MAX_INTERVAL);
+    let mut reading_intervals = Backoff::new(FIRST_INTERVAL, MAX_INTERVAL);
     let mut schedule = RequestSchedule::new(TOPIC, MAX_INTERVAL, now());
-    let mut differing = BTreeMap::new();
+    let mut problem_by_member = BTreeMap::new();
 
-    tokio::time::sleep(intervals.next(0.0)).await;
-    while let Some(own) = configured.clone().with_hosts_files(&table).await {
-        let checksum = own.checksum();
-        let reply = serde_json::to_vec(&own).map_err(|error| error.to_string());
+    tokio::time::sleep(reading_intervals.next(0.0)).await;
+    while let Some(own_setup) = configured.clone().with_hosts_files(&table).await {
+        let checksum = own_setup.checksum();
+        let reply = serde_json::to_vec(&own_setup).map_err(|error| error.to_string());
         requests.register(TOPIC, move |_| std::future::ready(reply.clone()));
         reports.announce(TOPIC, Some(checksum));
 
-        let next_reading = now() + intervals.next(rand::random());
+        let next_reading = now() + reading_intervals.next(rand::random());
         while now() < next_reading {
             tick(CHECK_INTERVAL).await;
-            let mut to_compare = reports.revisions(TOPIC);
-            to_compare.retain(|_, other| *other != checksum);
-            // A change on either side needs a new comparison.
-            to_compare.values_mut().for_each(|other| *other ^= checksum);
-
-            let host = requests
+            let to_compare = members_with_other_setup(&reports, checksum);
+            let own_name = requests
                 .local_member()
                 .map(|member| member.name)
                 .unwrap_or_default();
             let outcome = schedule.send(&requests, &to_compare, Vec::new).await;
             for failure in outcome.failures {
+                // A member without a handler takes no part in the comparison.
                 if failure.reason == MemberFailureReason::NoHandler {
-                    differing.remove(&failure.member.id);
+                    problem_by_member.remove(&failure.member.id);
                 }
             }
             for MemberReply { member, body } in outcome.replies {
-                let other = serde_json::from_slice(&body).ok();
-                differing.insert(
+                let other_setup = serde_json::from_slice(&body).ok();
+                problem_by_member.insert(
                     member.id,
-                    other.and_then(|other| own.compare(&other, [&host, &member.name])),
+                    other_setup.and_then(|other_setup| {
+                        own_setup.compare(&other_setup, [&own_name, &member.name])
+                    }),
                 );
             }
 
-            differing.retain(|id, _| to_compare.contains_key(id));
-            reporter.replace(MEMBER_DIFFERS, differing.values().flatten().cloned());
+            problem_by_member.retain(|id, _| to_compare.contains_key(id));
+            reporter.replace(
+                MEMBER_DIFFERS,
+                problem_by_member.values().flatten().cloned(),
+            );
         }
     }
+}
+
+/// Returns the members that announce another checksum, each with a revision that combines both.
+fn members_with_other_setup(reports: &MemberReports, own_checksum: u64) -> MemberRevisions {
+    let mut members = reports.revisions(TOPIC);
+    members.retain(|_, checksum| *checksum != own_checksum);
+    // A change on either side needs a new comparison.
+    for checksum in members.values_mut() {
+        *checksum ^= own_checksum;
+    }
+    members
 }
 
 impl MemberSetup {
@@ -191,12 +204,12 @@ impl MemberSetup {
             Some(RecordSource::HostsFile(path)) => &**path != SYSTEM_HOSTS_FILE,
             _ => false,
         };
-        let is_compared: Vec<bool> = listing.sources().map(is_compared).collect();
+        let is_compared_by_source: Vec<bool> = listing.sources().map(is_compared).collect();
         listing.for_each(|name, rows| {
             // Several blocks may read the same file.
             let addresses: BTreeSet<_> = rows
                 .values()
-                .filter(|(source, _)| is_compared.get(*source) == Some(&true))
+                .filter(|(source, _)| is_compared_by_source.get(*source) == Some(&true))
                 .filter_map(|(_, value)| match value {
                     Rdata::A(address) => Some(address.to_string()),
                     Rdata::Aaaa(address) => Some(address.to_string()),

@@ -141,16 +141,17 @@ fn located_error(
 
 /// Returns advice, on separate lines, for a port that cannot be opened. `another` explains how to
 /// choose a different port.
-fn remedy(kind: ErrorKind, port: &str, another: &str) -> String {
+fn remedy(kind: ErrorKind, port: &str, how_to_change_port: &str) -> String {
     match kind {
         ErrorKind::PermissionDenied => format!(
             "\nPorts below 1024 are privileged. Do one of the following:\n  - start as root;\n  - \
              grant CAP_NET_BIND_SERVICE (in a container: cap_add NET_BIND_SERVICE; in a systemd \
-             unit: AmbientCapabilities=CAP_NET_BIND_SERVICE);\n  - use another port {another}"
+             unit: AmbientCapabilities=CAP_NET_BIND_SERVICE);\n  - use another port \
+             {how_to_change_port}"
         ),
         ErrorKind::AddrInUse => format!(
             "\nAnother program is using the port (ss -lntup 'sport = :{port}' shows which). Stop \
-             it, or use another port {another}"
+             it, or use another port {how_to_change_port}"
         ),
         ErrorKind::AddrNotAvailable => {
             "\nThis host does not have that address. List its addresses with: ip -brief address"

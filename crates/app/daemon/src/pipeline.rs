@@ -137,8 +137,8 @@ fn zone_directives(block: &ServerBlock) -> ZoneDirectives<'_> {
 
 /// Returns whether a block has a directive whose names come and go while the server runs.
 fn has_dynamic_names(block: &ServerBlock) -> bool {
-    if block.docker_cluster.is_some() || !block.pool.is_empty() {
-        return true;
-    }
-    block.plugins.zones().next().is_some() || block.answering_gateways().next().is_some()
+    block.docker_cluster.is_some()
+        || !block.pool.is_empty()
+        || block.plugins.zones().next().is_some()
+        || block.answering_gateways().next().is_some()
 }

@@ -18,11 +18,12 @@ pub(crate) fn hand_over(
         .iter()
         .filter_map(|source| source.pools().cloned())
         .collect();
-    let mut members = clusters.iter().map(|member| member.cluster.votes());
+    // Only the first member votes on the health of addresses, and only if there are pools.
+    let mut vote_channels = clusters.iter().map(|member| member.cluster.votes());
     let voter = if groups.is_empty() {
         None
     } else {
-        members.next()
+        vote_channels.next()
     };
 
     services.pools.serve(groups);
@@ -35,7 +36,7 @@ pub(crate) fn hand_over(
     }
 
     // The remaining members withdraw any votes that they have cast.
-    for (ballot, _) in members {
+    for (ballot, _) in vote_channels {
         ballot.send_replace(HealthBallot::new());
     }
 }

@@ -28,15 +28,16 @@ pub(crate) fn check<'a>(
     // The server can run without the version endpoint.
     let needed = endpoints
         .iter()
-        .filter(|it| it.serves != EndpointKind::Version);
+        .filter(|endpoint| endpoint.serves != EndpointKind::Version);
     for endpoint in needed {
-        let is_here = |dns: &ListenAddr| {
+        let takes_same_tcp_port = |dns: &ListenAddr| {
             let ip = dns.ip.unwrap_or_else(|| Ipv6Addr::UNSPECIFIED.into());
+            // For port 0 the system picks a free port, and QUIC uses only UDP.
             dns.port != 0
                 && dns.scheme != ServerBlockScheme::Quic
                 && endpoint.overlaps((ip, dns.port).into())
         };
-        if listeners.clone().any(is_here) {
+        if listeners.clone().any(takes_same_tcp_port) {
             return Err(AdminBindError::Listen {
                 addr: endpoint.addr.clone(),
                 source: io::Error::other(
@@ -61,8 +62,9 @@ pub(crate) fn dns_error(
     {
         return locations.inherited_socket_error(error, bound);
     }
-    let is_taken = error.source.kind() == ErrorKind::AddrInUse && error.addr.port == DNS_PORT;
-    if is_taken {
+    let is_dns_port_taken =
+        error.source.kind() == ErrorKind::AddrInUse && error.addr.port == DNS_PORT;
+    if is_dns_port_taken {
         let sockets = std::fs::read_to_string(PROC_NET_UDP).unwrap_or_default();
         if only_resolved_listens(&sockets) {
             return locations.resolved_error(error, RESOLVED_STUB_ADDRS[0]);

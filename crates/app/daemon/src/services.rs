@@ -216,17 +216,21 @@ impl SharedServices {
 
 impl ForwardServices {
     /// Returns a context for the server's own lookups, which run until `tasks` are cancelled.
-    pub(crate) fn context(&self, tasks: &Tasks) -> forward::ForwardContext {
-        // The background tasks of the forwarder must run on the query runtime.
-        let _queries = self.queries.enter();
-        forward::ForwardContext::new(tasks, self.metrics.clone())
+    pub(crate) fn context_for_own_lookups(&self, tasks: &Tasks) -> forward::ForwardContext {
+        self.base_context(tasks)
     }
 
     /// Returns a context for the queries of clients, which is subject to the limits of the process.
-    pub(crate) fn limited_context(&self, tasks: &Tasks) -> forward::ForwardContext {
-        self.context(tasks)
+    pub(crate) fn context_for_clients(&self, tasks: &Tasks) -> forward::ForwardContext {
+        self.base_context(tasks)
             .with_max_in_flight(self.max_in_flight)
             .with_socket_budget(self.socket_budget.clone())
+    }
+
+    fn base_context(&self, tasks: &Tasks) -> forward::ForwardContext {
+        // The background tasks of the forwarder must run on the query runtime.
+        let _queries = self.queries.enter();
+        forward::ForwardContext::new(tasks, self.metrics.clone())
     }
 }
 

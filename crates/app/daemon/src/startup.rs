@@ -42,29 +42,49 @@ impl AwaitedRecordSources {
     }
 
     /// Returns the block's startup state, and spawns a task that advances it as the sources load.
-    pub(crate) fn track(mut self, tasks: &Tasks) -> BlockStartup {
-        let began = match self.began {
-            Some(began) if !self.have_listed() => began,
-            _ => return BlockStartup::default(),
+    pub(crate) fn track(self, tasks: &Tasks) -> BlockStartup {
+        let Some(began) = self.began else {
+            // No source was started for this block.
+            return BlockStartup::already_over();
         };
+        if self.have_listed() {
+            return BlockStartup::already_over();
+        }
+
         let progress = SourceStartupProgress::begin(began + FIRST_LOAD_TIMEOUT);
         let startup = BlockStartup {
             progress: progress.clone(),
             awaited: self.clone(),
         };
-        tasks.spawn(async move {
-            // A source that is late is treated like one that failed.
-            drop(timeout_at(began + FIRST_LOAD_TIMEOUT, self.reach(LoadState::Unlisted)).await);
-            progress.report();
-            let everything = async {
-                self.reach(LoadState::Unlisted).await;
-                progress.settle();
-                self.reach(LoadState::Partial).await;
-            };
-            drop(timeout_at(began + STARTUP_TIMEOUT, everything).await);
-            progress.finish();
-        });
+        tasks.spawn(self.advance(progress, began));
         startup
+    }
+
+    /// Moves `progress` through its phases, as the sources load or their time runs out.
+    async fn advance(mut self, progress: SourceStartupProgress, began: Instant) {
+        // Queries for unknown names stop waiting, even if a source is late.
+        let first_attempts = self.wait_for_first_attempts();
+        drop(timeout_at(began + FIRST_LOAD_TIMEOUT, first_attempts).await);
+        progress.report();
+
+        // Startup itself goes on, so that the late sources can catch up.
+        let remaining_phases = async {
+            self.wait_for_first_attempts().await;
+            progress.settle();
+            self.wait_until_listed().await;
+        };
+        drop(timeout_at(began + STARTUP_TIMEOUT, remaining_phases).await);
+        progress.finish();
+    }
+
+    /// Waits until the first attempt of every source has ended, whether or not it succeeded.
+    async fn wait_for_first_attempts(&mut self) {
+        self.reach(LoadState::Unlisted).await;
+    }
+
+    /// Waits until every source has listed its names.
+    async fn wait_until_listed(&mut self) {
+        self.reach(LoadState::Partial).await;
     }
 
     fn have_listed(&self) -> bool {
@@ -87,6 +107,10 @@ impl AwaitedRecordSources {
 }
 
 impl BlockStartup {
+    fn already_over() -> Self {
+        Self::default()
+    }
+
     /// Ends the startup phase if all sources have loaded. The task that tracks them may not run
     /// before the first query arrives, which would then get a short TTL.
     pub(crate) fn finish_if_loaded(&self) {

@@ -33,7 +33,7 @@ pub(super) fn warnings(directive: &TlsDirective) -> Vec<String> {
     }
     if !certificates.is_empty() {
         warnings.extend(certificate_warnings(&certificates));
-        warnings.extend(unverifiable(&directive.designated, &certificates));
+        warnings.extend(discovery_warning(&directive.designated, &certificates));
     }
     warnings
 }
@@ -61,7 +61,7 @@ fn certificate_warnings(certificates: &[Arc<ServerCertificate>]) -> impl Iterato
 
 /// Returns a warning if clients cannot verify the certificate for the name or addresses of the
 /// designated resolver (RFC 9462).
-fn unverifiable(
+fn discovery_warning(
     designated: &DdrSettings,
     certificates: &[Arc<ServerCertificate>],
 ) -> Option<String> {
@@ -75,12 +75,17 @@ fn unverifiable(
     };
     let name = name.to_string();
     let name = name.trim_end_matches('.');
-    let Some(named) = certificates.iter().find(|it| it.has_name(name)) else {
+    let Some(certificate) = certificates
+        .iter()
+        .find(|certificate| certificate.has_name(name))
+    else {
         return Some(format!(
             "no certificate covers {name}: clients that verify this name will refuse to connect"
         ));
     };
-    let lacking = addresses.iter().find(|it| !named.has_address(**it))?;
+    let lacking = addresses
+        .iter()
+        .find(|address| !certificate.has_address(**address))?;
     Some(format!(
         "the certificate for {name} lacks the address {lacking}: iOS, macOS, Windows and Firefox \
          cannot discover the server at that address, and have to be given its name"

@@ -55,8 +55,10 @@ impl ClientDirectoryPlan {
         zones: &[Arc<dyn QueryStage>],
         resolver: Option<&Resolver>,
     ) {
-        let is_reverse = |zone: &&Name| zone.labels().last().is_none_or(|top| top == b"arpa");
-        let keys: Vec<Name> = block.zones().filter(is_reverse).cloned().collect();
+        // The root zone, which has no label, contains the reverse zones too.
+        let has_reverse_names =
+            |zone: &&Name| zone.labels().last().is_none_or(|top| top == b"arpa");
+        let keys: Vec<Name> = block.zones().filter(has_reverse_names).cloned().collect();
         if self.is_needed
             && !keys.is_empty()
             && let Some(instance) = instances.first()
@@ -88,7 +90,7 @@ impl ClientDirectoryPlan {
                 table: Arc::clone(&services.table),
                 blocks: self.blocks,
                 has_host_names: self.has_host_names,
-                context: services.forwarding.context(tasks),
+                context: services.forwarding.context_for_own_lookups(tasks),
             },
             node_name: self.node_name,
             queries: services.forwarding.queries.clone(),

@@ -105,7 +105,7 @@ pub(super) async fn build_resolver(
     let zones: Arc<[Name]> = block.zones().cloned().collect();
     let context = services
         .forwarding
-        .limited_context(tasks)
+        .context_for_clients(tasks)
         .with_shutdown(services.tasks.token().clone())
         .with_neighbors(services.sources.network.neighbors());
 

@@ -40,7 +40,7 @@ pub(super) fn take_over(path: &Path, subdirectories: &[&str]) {
 /// Returns the number of changed files. A directory that also has other content keeps its owner.
 fn take_directory(path: &Path, subdirectories: &[&str]) -> Result<usize> {
     let directory = open(path, HANDLE | OFlags::DIRECTORY, Mode::empty())?;
-    let is_shared = || {
+    let has_foreign_entries = || {
         let names = entries(&directory)?;
         Result::Ok(
             names
@@ -48,15 +48,19 @@ fn take_directory(path: &Path, subdirectories: &[&str]) -> Result<usize> {
                 .any(|name| !is_own(name, subdirectories) && **name != *c"lost+found"),
         )
     };
-    let is_denied = accessat(&directory, ".", Access::WRITE_OK, AtFlags::empty()).is_err();
-    if is_denied {
-        if is_shared() == Ok(true) {
+
+    let mut changed = 0;
+    let is_unwritable = accessat(&directory, ".", Access::WRITE_OK, AtFlags::empty()).is_err();
+    if is_unwritable {
+        if has_foreign_entries() == Ok(true) {
             return Ok(0);
         }
-        // A private directory can be listed only by its owner.
+
+        // A private directory can be listed only by its owner. So take it, look again, and give it
+        // back unless it turns out to hold only this server's files.
         let before = fstat(&directory)?;
         set_owner(&directory, geteuid(), getegid())?;
-        if is_shared() != Ok(false) {
+        if has_foreign_entries() != Ok(false) {
             set_owner(
                 &directory,
                 Uid::from_raw(before.st_uid),
@@ -64,8 +68,9 @@ fn take_directory(path: &Path, subdirectories: &[&str]) -> Result<usize> {
             )?;
             return Ok(0);
         }
+        changed += 1;
     }
-    let mut changed = usize::from(is_denied);
+
     for name in entries(&directory)?
         .iter()
         .filter(|name| is_own(name, subdirectories))

@@ -47,12 +47,13 @@ impl AdminPlan {
         locations: ListenerConfigLocations,
         config: &ValidatedConfig,
     ) -> Self {
-        let is_unrequested = |endpoint: &AdminEndpoint| {
-            let mut sharing = endpoints.iter().filter(|other| other.addr == endpoint.addr);
+        // This finds a version endpoint whose port nothing in the configuration asks for.
+        let has_own_port_by_default = |endpoint: &AdminEndpoint| {
+            let mut on_same_address = endpoints.iter().filter(|other| other.addr == endpoint.addr);
             config.version == VersionEndpoint::Default
-                && sharing.all(|other| other.serves == EndpointKind::Version)
+                && on_same_address.all(|other| other.serves == EndpointKind::Version)
         };
-        let index = endpoints.iter().position(is_unrequested);
+        let index = endpoints.iter().position(has_own_port_by_default);
         Self {
             default_version: index.map(|index| endpoints.remove(index)),
             requested: endpoints,
@@ -118,14 +119,14 @@ impl Supervisor {
     /// Takes the latest ports of containers, and opens or closes the default port of `/version`.
     pub(super) fn apply_container_ports(&mut self) {
         let ports = &mut self.container_ports;
-        let before = ports
+        let endpoints_before = ports
             .reserved
             .is_known
             .then(|| ports.allowed(&self.admin_plan));
         ports.reserved.clone_from(&ports.updates.borrow());
         self.admin.set_reserved(ports.reserved.in_use(now()));
         let endpoints = ports.allowed(&self.admin_plan);
-        if before.as_ref() == Some(&endpoints) {
+        if endpoints_before.as_ref() == Some(&endpoints) {
             return;
         }
         match self.admin.prepare(&endpoints) {

@@ -72,6 +72,19 @@ impl ConfigInput {
         CorefileAdvice::set_command(self.is_built_in.then_some(command));
     }
 
+    /// While the built-in configuration runs, makes `./Corefile` the origin for as long as it exists.
+    pub(super) fn switch_to_new_corefile(&mut self) {
+        if self.is_built_in {
+            self.origin = ConfigOrigin::without_flags();
+            self.is_regular_file = self.origin != ConfigOrigin::BuiltIn;
+        }
+    }
+
+    /// Returns whether the built-in configuration runs, and a reload would keep it.
+    pub(super) fn stays_built_in(&self) -> bool {
+        self.is_built_in && self.origin == ConfigOrigin::BuiltIn
+    }
+
     /// Reads the configuration on a blocking thread.
     pub(super) fn load(
         &self,

@@ -119,13 +119,14 @@ impl ReservedPorts {
         directory: StateDirectory,
         reserved: watch::Sender<Self>,
     ) {
-        if self.is_known {
+        let follows_reload = self.is_known;
+        if follows_reload {
             sleep(RELOAD_PAUSE).await;
         }
+
         let mut stored = self.to_stored(now());
-        let uptime_of_engines = if engines.is_empty() { None } else { uptime() };
-        let expires =
-            now() + RESERVATION_TIME.saturating_sub(uptime_of_engines.unwrap_or(Duration::MAX));
+        let grace_period = time_left_to_create_containers(&engines);
+        let expires = now() + grace_period;
         for port in self.ports.values_mut() {
             port.expires = expires;
         }
@@ -177,14 +178,14 @@ impl ReservedPorts {
             is_running,
         } in found
         {
-            let known = self.ports.get(&address);
+            let earlier = self.ports.get(&address);
             let used_until = if is_running {
                 now + USE_TIME
             } else {
-                known.map_or(now, |port| port.used_until)
+                earlier.map_or(now, |port| port.used_until)
             };
             // Of several containers with the port, the one that uses it is named.
-            let container = match known {
+            let container = match earlier {
                 Some(port) if !is_running && port.used_until > now => port.container.clone(),
                 _ => container.to_string(),
             };
@@ -197,8 +198,11 @@ impl ReservedPorts {
                 },
             );
         }
-        self.ports
-            .retain(|_, port| !is_complete || port.expires > now);
+
+        // An incomplete listing may lack a container that still has its port.
+        if is_complete {
+            self.ports.retain(|_, port| port.expires > now);
+        }
     }
 
     fn to_stored(&self, now: Instant) -> StoredPorts {
@@ -221,6 +225,16 @@ impl ReservedPorts {
             })
             .collect()
     }
+}
+
+/// Returns the rest of the time that `engines` get after the host's boot to create their containers.
+fn time_left_to_create_containers(engines: &[DockerHandle]) -> Duration {
+    if engines.is_empty() {
+        return Duration::ZERO;
+    }
+    uptime().map_or(Duration::ZERO, |uptime| {
+        RESERVATION_TIME.saturating_sub(uptime)
+    })
 }
 
 /// Asks all engines for the ports of their containers, including the `expired` ones. Returns `None`

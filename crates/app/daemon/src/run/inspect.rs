@@ -124,7 +124,7 @@ impl Supervisor {
         }
 
         let loaded = self.input.load().await;
-        let on_disk = Some(match &loaded {
+        let fingerprint = Some(match &loaded {
             Ok(loaded) => loaded.config.digest.clone(),
             Err(error) => error.to_string(),
         });
@@ -132,12 +132,13 @@ impl Supervisor {
             self.input.digests.unreadable = None;
             self.problems.replace(problems::CONFIG_UNREADABLE, None);
         }
-        if on_disk.as_ref() == Some(&self.input.digests.current) {
+        if fingerprint.as_ref() == Some(&self.input.digests.current) {
             return self.note_unchanged();
         }
 
         let digests = &self.input.digests;
-        let is_new = on_disk != digests.failed && on_disk != digests.unreadable;
+        // A failed reload and an unreadable file have their own problems.
+        let is_new = fingerprint != digests.failed && fingerprint != digests.unreadable;
         let file = self.input.origin.to_string();
         match self.input.reload {
             Some(reload) => {

@@ -51,29 +51,34 @@ fn describe_places(
     inherited: &BTreeSet<SocketAddr>,
 ) -> Vec<String> {
     let port = listener.port;
-    let all = |kind| format!("port {port} of all {kind}");
-    let has_listener = |ip: IpAddr| {
+    let port_of_all = |kind| format!("port {port} of all {kind}");
+    let has_listener_on = |ip: IpAddr| {
         let ip = Some(ip);
         listeners.contains(&ListenAddr { ip, ..listener })
     };
     match listener.ip {
         Some(ip) if !ip.is_unspecified() => vec![listener.to_string()],
-        Some(_) if !has_listener(Ipv6Addr::UNSPECIFIED.into()) => vec![all("IPv4 addresses")],
-        Some(_) if !has_listener(Ipv4Addr::UNSPECIFIED.into()) => vec![all("IPv6 addresses")],
+        // A wildcard address covers one family. With the other family's, it covers all addresses.
+        Some(_) if !has_listener_on(Ipv6Addr::UNSPECIFIED.into()) => {
+            vec![port_of_all("IPv4 addresses")]
+        }
+        Some(_) if !has_listener_on(Ipv4Addr::UNSPECIFIED.into()) => {
+            vec![port_of_all("IPv6 addresses")]
+        }
         // A listener that has inherited sockets opens none for the other addresses.
         None if !inherited.is_empty()
             && !inherited.contains(&(Ipv6Addr::UNSPECIFIED, port).into()) =>
         {
-            let place = |bound: &SocketAddr| {
+            let describe = |bound: &SocketAddr| {
                 if bound.ip().is_unspecified() {
-                    all("IPv4 addresses")
+                    port_of_all("IPv4 addresses")
                 } else {
                     bound.to_string()
                 }
             };
-            inherited.iter().map(place).collect()
+            inherited.iter().map(describe).collect()
         }
-        _ => vec![all("addresses")],
+        _ => vec![port_of_all("addresses")],
     }
 }
 

@@ -121,14 +121,15 @@ pub(super) fn directive_ignored(ignored: &IgnoredDirective) -> Problem {
 /// Returns a problem report for the configuration warnings that have no problem of their
 /// own, or `None` if there are none.
 pub(super) fn config_warnings(file: &str, loaded: &LoadedConfig) -> Option<Problem> {
-    let mut covered: Vec<_> = loaded
+    let mut with_own_problem: Vec<_> = loaded
         .config
         .blocks
         .iter()
         .flat_map(|block| block.stages())
-        .filter_map(|stage| stage.remedy.and(Some(stage.position)))
+        .filter(|stage| stage.remedy.is_some())
+        .map(|stage| stage.position)
         .collect();
-    covered.extend(
+    with_own_problem.extend(
         loaded
             .ignored
             .iter()
@@ -137,7 +138,7 @@ pub(super) fn config_warnings(file: &str, loaded: &LoadedConfig) -> Option<Probl
     let mut others = loaded
         .warnings
         .iter()
-        .filter(|warning| !covered.contains(&warning.position));
+        .filter(|warning| !with_own_problem.contains(&warning.position));
     let warning = others.next()?;
     let first = &warning.position;
     let detail = match others.count() + 1 {

@@ -75,12 +75,9 @@ impl Supervisor {
 
     /// Makes the next reload read `./Corefile`, if that has appeared while the built-in configuration runs.
     pub(super) fn look_for_corefile(&mut self) {
-        if self.input.is_built_in {
-            self.input.origin = ConfigOrigin::without_flags();
-            self.input.is_regular_file = self.input.origin != ConfigOrigin::BuiltIn;
-            if !self.input.is_regular_file {
-                self.note_unchanged();
-            }
+        self.input.switch_to_new_corefile();
+        if self.input.stays_built_in() {
+            self.note_unchanged();
         }
     }
 

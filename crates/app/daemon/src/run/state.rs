@@ -62,12 +62,14 @@ impl Supervisor {
     pub(super) async fn update_state(&self, config: &ValidatedConfig) {
         let services = &self.services;
         let settings = &self.services.settings;
+        // The built-in configuration stores nothing until someone makes the first setting.
         if self.input.is_built_in && settings.is_on_standby() {
             return;
         }
 
         settings.end_standby();
         let is_needed = needs_settings(config);
+        // Stored settings may hold a password or tokens, which only opening them shows.
         if is_needed || settings.are_stored() {
             settings.open().await;
         }
