@@ -203,19 +203,23 @@ impl AdvertiseInputs {
         hosts: &[SocketAddr],
         current: Option<IpAddr>,
     ) -> Self {
-        let has_other_hosts = seeds.iter().any(|seed| !seed.ip().is_loopback());
-        let seeds = seeds
+        let has_remote_seed = seeds.iter().any(|seed| !seed.ip().is_loopback());
+        let candidates = seeds
             .iter()
-            .filter(|seed| !(has_other_hosts && seed.ip().is_loopback()));
-        let link = current.and_then(|ip| self.interface(ip));
-        let neighbors = seeds
+            .filter(|seed| !(has_remote_seed && seed.ip().is_loopback()));
+        let current_link = current.and_then(|ip| self.interface(ip));
+        let on_current_link = candidates
             .clone()
-            .filter(|seed| link.is_some_and(|link| link.network.contains(&seed.ip())));
-        let seed = neighbors
-            .chain(seeds)
+            .filter(|seed| current_link.is_some_and(|link| link.network.contains(&seed.ip())));
+
+        let seed_route = on_current_link
+            .chain(candidates)
             .find_map(|seed| self.route_to(seed.ip()))
             .or_else(|| self.first_specific_route(hosts));
-        Self { seed, ..self }
+        Self {
+            seed: seed_route,
+            ..self
+        }
     }
 
     /// Returns the first route to one of the hosts that is not a default route.
@@ -253,6 +257,7 @@ impl AdvertiseInputs {
         }
         if !self.bind.ip().is_unspecified() {
             let bound = self.advertise(self.bind.ip(), "the bind address".to_owned());
+            // An address without an interface is never treated as lost.
             return Some(bound.map(|bound| AdvertisedAddress {
                 interface: None,
                 ..bound
@@ -292,12 +297,12 @@ impl AdvertiseInputs {
             }
             return self.advertise(*ip, "the source address of the default route".to_owned());
         }
-        let mut rest = self
+        let mut usable = self
             .interfaces
             .iter()
             .map(|interface| &interface.address)
             .filter(is_usable);
-        match (rest.next(), rest.next()) {
+        match (usable.next(), usable.next()) {
             (Some(ip), None) => {
                 self.advertise(*ip, "the only usable address of this host".to_owned())
             }

@@ -124,13 +124,14 @@ impl NameCollisionDetector {
     /// Finds a local and a remote service of different projects that both have this name.
     fn find_collision(&self, name: &Name) -> Option<NameCollision> {
         let holders = self.holders.get(name)?;
-        // Local holders sort first.
-        let mut local = holders
+        // Local holders have no member, so they sort first.
+        let mut local_claims = holders
             .iter()
             .take_while(|((member, _), _)| member.is_none());
-        local.find_map(|(_, own)| {
+        local_claims.find_map(|(_, own)| {
             holders.iter().find_map(|((member, _), other)| {
                 let member = member.as_ref()?;
+                // Replicas of one project, and claims with the same answers, do not collide.
                 if own.project == other.project || own.data == other.data {
                     return None;
                 }
@@ -185,6 +186,7 @@ fn service_claims<'a>(
 /// Extracts the Compose project from a container's name, if `name` starts with its service
 /// and does not contain the project.
 fn omitted_project(container: &str, name: &Name) -> Option<String> {
+    // Compose calls a container PROJECT-SERVICE-NUMBER, or the same with underscores.
     let container = container.to_ascii_lowercase().replace('.', "-");
     let without_number = container.trim_end_matches(|c: char| c.is_ascii_digit());
     if without_number.len() == container.len() {

@@ -159,11 +159,11 @@ async fn serve(
 ) -> io::Error {
     let began = Instant::now();
     let mut seen_peers = SeenPeers::new(options.packet.clone());
-    let mut times = INITIAL_BURST
+    let mut burst_times = INITIAL_BURST
         .into_iter()
         .map(|after| began + after)
         .peekable();
-    let mut due = times.next().unwrap_or(began);
+    let mut next_broadcast = burst_times.next().unwrap_or(began);
     // One octet more than the limit, so that oversized datagrams are detected.
     let mut buffer = [0; packet::MAX_PACKET_SIZE + 1];
     loop {
@@ -181,10 +181,12 @@ async fn serve(
                 }
                 Err(error) => return error,
             },
-            () = sleep_until(due) => {
+            () = sleep_until(next_broadcast) => {
                 let to = options.targets.addresses(options.listen.port());
                 broadcast(socket, &options.packet, &to, reporter).await;
-                due = times.next().unwrap_or_else(|| Instant::now() + BROADCAST_INTERVAL);
+                next_broadcast = burst_times
+                    .next()
+                    .unwrap_or_else(|| Instant::now() + BROADCAST_INTERVAL);
             }
         }
     }
@@ -204,8 +206,9 @@ async fn broadcast(
             failures.push((address, error));
         }
     }
-    // A host on a LAN need not have a default route.
-    if failures.len() < to.len() {
+    // Sending to 255.255.255.255 needs a default route, which a host on a LAN need not have.
+    let has_sent_any = failures.len() < to.len();
+    if has_sent_any {
         failures.retain(|(address, _)| address.ip() != Ipv4Addr::BROADCAST);
     }
     let Some((address, error)) = failures.first() else {

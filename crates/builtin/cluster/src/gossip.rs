@@ -251,8 +251,8 @@ impl GossipNode {
             Arc::clone(&gate),
             Arc::clone(&counts),
         );
-        let keyless = timing.with_label(label);
-        let options = options::with_keys(keyless.clone(), &keys);
+        let options_without_keys = timing.with_label(label);
+        let options = options::with_keys(options_without_keys.clone(), &keys);
         let list = Box::pin(Memberlist::with_delegate(delegate, transport, options))
             .await
             .map_err(|error| GossipStartError::Listen(config.bind, error.to_string()))?;
@@ -260,7 +260,7 @@ impl GossipNode {
         let gossip = Self {
             list: Arc::new(ArcSwap::from_pointee(list)),
             sockets,
-            options: Arc::new(keyless),
+            options: Arc::new(options_without_keys),
             renewal: Arc::default(),
             queue,
             gate,
@@ -401,6 +401,7 @@ async fn stop(list: &MemberlistInstance) {
     }
 }
 
+/// Converts all `keys`. The error is the length of the first one that is invalid.
 fn secret_keys(keys: &[Vec<u8>]) -> Result<Vec<SecretKey>, usize> {
     keys.iter().map(|key| secret_key(key)).collect()
 }

@@ -31,7 +31,7 @@ pub(crate) struct JoinScheduler {
     /// The time of the last successful attempt per address.
     succeeded: BTreeMap<SocketAddr, Instant>,
     /// The members that were online during the last round of join attempts.
-    present: BTreeSet<MemberId>,
+    previously_online: BTreeSet<MemberId>,
     /// The time at which a member last disappeared.
     last_loss: Option<Instant>,
     /// The number of members that have appeared in quick succession, and the time of the last one.
@@ -75,7 +75,7 @@ impl JoinScheduler {
             discovered: BTreeMap::new(),
             tried: BTreeMap::new(),
             succeeded: BTreeMap::new(),
-            present: BTreeSet::new(),
+            previously_online: BTreeSet::new(),
             last_loss: None,
             arrivals: None,
         }
@@ -163,22 +163,29 @@ impl JoinScheduler {
         online: &[(MemberId, SocketAddr)],
         now: Instant,
     ) -> Vec<SocketAddr> {
-        self.observe(online, now);
+        let online_ids: BTreeSet<MemberId> = online.iter().map(|(id, _)| id.clone()).collect();
         let online_addresses: BTreeSet<SocketAddr> =
             online.iter().map(|(_, address)| *address).collect();
 
-        let mut candidates = self.due_addresses(now);
+        for address in &online_addresses {
+            self.on_joined(*address);
+        }
+        self.note_arrivals_and_losses(&online_ids, now);
+        self.expire_entries(now);
+
+        let mut candidates = self.due_addresses(&online_ids, now);
         candidates.retain(|address| *address != self.own && !online_addresses.contains(address));
         let mut tries = self.draw_tries(candidates);
         tries.extend(self.catch_up(&online_addresses, now));
 
         self.tried
             .extend(tries.iter().map(|address| (*address, now)));
+        self.previously_online = online_ids;
         tries
     }
 
     /// Returns the addresses of seeds, discovered members and known hosts that may be tried again by now.
-    fn due_addresses(&self, now: Instant) -> BTreeSet<SocketAddr> {
+    fn due_addresses(&self, online: &BTreeSet<MemberId>, now: Instant) -> BTreeSet<SocketAddr> {
         let has_waited = |address: &SocketAddr, interval: Duration| {
             self.tried
                 .get(address)
@@ -188,11 +195,11 @@ impl JoinScheduler {
             .seeds
             .iter()
             .filter(|address| has_waited(address, self.seed_retry_interval(address)));
-        // A member with two addresses is discovered at both.
+        // A member with two addresses is discovered at both, so it is recognized by its ID.
         let discovered = self
             .discovered
             .iter()
-            .filter(|(_, (id, _))| !self.present.contains(id))
+            .filter(|(_, (id, _))| !online.contains(id))
             .map(|(address, _)| address)
             .filter(|address| has_waited(address, DISCOVERED_RETRY_INTERVAL));
         let hosts = self
@@ -255,21 +262,19 @@ impl JoinScheduler {
         ROUND_INTERVAL.mul_f64(self.rng.random_range(0.75..1.25))
     }
 
-    /// Records the online members and expires old entries.
-    fn observe(&mut self, online: &[(MemberId, SocketAddr)], now: Instant) {
-        for (_, address) in online {
-            self.on_joined(*address);
-        }
-        let present: BTreeSet<MemberId> = online.iter().map(|(id, _)| id.clone()).collect();
-        if !self.present.is_subset(&present) {
+    /// Compares the members that are `online` with those of the previous round.
+    fn note_arrivals_and_losses(&mut self, online: &BTreeSet<MemberId>, now: Instant) {
+        if !self.previously_online.is_subset(online) {
             self.last_loss = Some(now);
         }
-        if let new @ 1.. = present.difference(&self.present).count() {
-            let earlier = self.arrivals.map_or(0, |(count, _)| count);
-            self.arrivals = Some((earlier + new, now));
+        let arrived = online.difference(&self.previously_online).count();
+        if arrived > 0 {
+            let arrived_earlier = self.arrivals.map_or(0, |(count, _)| count);
+            self.arrivals = Some((arrived_earlier + arrived, now));
         }
-        self.present = present;
+    }
 
+    fn expire_entries(&mut self, now: Instant) {
         let age = |at: Instant| now.saturating_duration_since(at);
         self.discovered
             .retain(|_, (_, at)| age(*at) < DISCOVERY_TTL);

@@ -157,7 +157,7 @@ impl KnownHosts {
         }
 
         // The times of a live host start again.
-        let absent = if presence == HostPresence::Live {
+        let ongoing_absence = if presence == HostPresence::Live {
             None
         } else {
             known
@@ -166,8 +166,10 @@ impl KnownHosts {
             id: view.id.clone(),
             address,
             presence,
-            absent_for: absent.map(|host| host.absent_for).unwrap_or_default(),
-            keeps_names_for: absent.map_or(MISSING_GRACE, |host| host.keeps_names_for),
+            absent_for: ongoing_absence
+                .map(|host| host.absent_for)
+                .unwrap_or_default(),
+            keeps_names_for: ongoing_absence.map_or(MISSING_GRACE, |host| host.keeps_names_for),
             updated: now,
             is_restored: false,
             is_listed: true,
@@ -290,20 +292,30 @@ impl KnownHost {
             return Some(RemovalReason::Expired);
         }
         let mut live = views.iter().filter(|view| view.state.is_live());
-        if live.clone().any(|view| self.is_replaced_by(view)) {
+        if live.any(|view| self.is_replaced_by(view)) {
             return Some(RemovalReason::Replaced);
         }
-        let seeds = seeds.filter(|seeds| !seeds.addresses.contains(&self.address))?;
-        let is_retired = if self.has_failed() {
+        self.is_retired_seed(views, seeds?)
+            .then_some(RemovalReason::NoLongerSeed)
+    }
+
+    /// Returns whether this absent host is one that the seeds have led to, and have dropped for good.
+    fn is_retired_seed(&self, views: &[MemberReplicationStatus], seeds: SeedList<'_>) -> bool {
+        if seeds.addresses.contains(&self.address) {
+            return false;
+        }
+        if self.has_failed() {
             // A pod that has failed also leaves the seeds. It has a successor once another has joined.
-            self.was_seed && live.any(|view| view.joined_at > self.heard_at)
-        } else {
-            // A new pod may know its predecessor only from the others.
-            let is_unheard = self.heard_at.is_none() && !self.is_restored;
-            let is_predecessor = is_unheard && seeds.lists_all_live_hosts;
-            self.was_seed || is_predecessor
-        };
-        is_retired.then_some(RemovalReason::NoLongerSeed)
+            let has_successor = views
+                .iter()
+                .any(|view| view.state.is_live() && view.joined_at > self.heard_at);
+            return self.was_seed && has_successor;
+        }
+
+        // A new pod may know its predecessor only from the others.
+        let is_known_from_others = self.heard_at.is_none() && !self.is_restored;
+        let is_predecessor = is_known_from_others && seeds.lists_all_live_hosts;
+        self.was_seed || is_predecessor
     }
 
     /// Returns whether a live process stands for this absent host. One that has the same name is another

@@ -76,20 +76,20 @@ impl MemberMessaging {
     /// Follows a change of the members or of the settings.
     pub(crate) fn update(&mut self, roster: MemberRoster) {
         let accepts_changes = self.settings.accept_changes();
-        let is_shared = accepts_changes && roster.has_secret;
+        let can_share = accepts_changes && roster.has_secret;
         let has_settings =
             accepts_changes && self.settings.snapshot().active(now()).next().is_some();
-        let unshared = if has_settings {
+        let obstacles = if has_settings {
             sharing_obstacles(&roster)
         } else {
             Vec::new()
         };
         self.reporter
-            .replace(problems::SETTINGS_NOT_SHARED, unshared);
+            .replace(problems::SETTINGS_NOT_SHARED, obstacles);
 
         self.router.forget_departed(&roster);
         self.roster.store(Arc::new(roster));
-        if is_shared {
+        if can_share {
             self.exchange
                 .get_or_insert_with(|| {
                     SettingsExchange::start(

@@ -96,9 +96,10 @@ struct ClusterGaugeState {
     clusters: BTreeMap<u64, ClusterStats>,
     /// The last cluster number assigned.
     last: u64,
-    /// The member names that currently have a time series in the record count gauge, and those that
-    /// have one in the version gauge.
-    names: (BTreeSet<String>, BTreeSet<String>),
+    /// The member names that currently have a time series in the record count gauge.
+    record_series: BTreeSet<String>,
+    /// The member names that currently have a time series in the version gauge.
+    version_series: BTreeSet<String>,
 }
 
 /// The gauge values of one cluster.
@@ -202,6 +203,7 @@ impl ClusterMetrics {
         }
         let unshared = clusters.clone().map(|stats| stats.unshared).sum();
         self.unshared_records.set(unshared);
+
         let mut records = BTreeMap::new();
         let mut versions = BTreeMap::new();
         for stats in clusters {
@@ -213,9 +215,8 @@ impl ClusterMetrics {
                 *highest = version.max(highest).to_owned();
             }
         }
-        let (before_records, before_versions) = &mut gauge_state.names;
-        set_all(&self.records, before_records, &records);
-        set_all(&self.version, before_versions, &versions);
+        set_all(&self.records, &mut gauge_state.record_series, &records);
+        set_all(&self.version, &mut gauge_state.version_series, &versions);
     }
 }
 

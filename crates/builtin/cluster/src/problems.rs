@@ -209,7 +209,10 @@ pub(crate) fn member_failed(
         AbsentMemberNames::Withdrawn => "Its names are withdrawn.".to_owned(),
     };
     let (cause, remedy) = match mismatch {
-        Some(it) => (mismatch_cause(address.ip(), it), mismatch_remedy(it)),
+        Some(mismatch) => (
+            mismatch_cause(address.ip(), mismatch),
+            mismatch_remedy(mismatch),
+        ),
         None => (
             format!("It stopped responding at {address}."),
             format!(

@@ -29,7 +29,10 @@ pub(crate) fn find<'a>(
     is_reported: impl Fn(&Name) -> bool,
 ) -> Option<Problem> {
     // A cluster without patterns needs no index.
-    records.clone().find(|record| is_derived(record.key))?;
+    if !records.clone().any(|record| is_derived(record.key)) {
+        return None;
+    }
+
     let mut names = RecordsByName::new();
     for record in records.filter(|record| !matches!(record.row.rdata, Rdata::Ptr(_))) {
         names.entry(&record.row.owner).or_default().push(record);
@@ -38,6 +41,7 @@ pub(crate) fn find<'a>(
         .iter()
         .filter(|(name, records)| is_shared(records) && !is_reported(name))
         .collect();
+    // The shortest name that is not a wildcard stands for all.
     shared.sort_by_key(|(name, _)| (name.is_wildcard(), name.label_count()));
     let (first, first_records) = *shared.first()?;
     let title = match shared.len() {
@@ -74,12 +78,13 @@ fn is_shared(records: &[ActiveRecord<'_>]) -> bool {
         return false;
     }
     // Two processes of one member overlap during a restart.
-    let mut values: BTreeMap<&str, BTreeSet<&Rdata>> = BTreeMap::new();
+    let mut answers_by_member: BTreeMap<&str, BTreeSet<&Rdata>> = BTreeMap::new();
     for record in records {
-        let of_member = values.entry(record.member.name()).or_default();
+        let of_member = answers_by_member.entry(record.member.name()).or_default();
         of_member.insert(&record.row.rdata);
     }
-    values.values().collect::<BTreeSet<_>>().len() > 1
+    let distinct_answers: BTreeSet<_> = answers_by_member.values().collect();
+    distinct_answers.len() > 1
 }
 
 /// Says how to tell apart the containers behind the `records` of the name `shared`.

@@ -104,18 +104,19 @@ pub(super) fn node_name(text: &str) -> Result<String, String> {
 
 /// Parses the advertised address, with an optional port.
 pub(super) fn advertise_address(text: &str) -> Result<ClusterAddress, String> {
-    let read = match text.parse::<SocketAddr>() {
-        Ok(both) if both.port() > 0 => Some((both.ip(), Some(both.port()))),
+    let parsed = match text.parse::<SocketAddr>() {
+        Ok(socket) if socket.port() > 0 => Some((socket.ip(), Some(socket.port()))),
         Ok(_) => None,
         Err(_) => text.parse().ok().map(|address| (address, None)),
     };
-    let reachable = |address: &IpAddr| match address.to_canonical() {
+    let is_unicast = |address: &IpAddr| match address.to_canonical() {
         IpAddr::V4(address) => {
             !(address.is_unspecified() || address.is_multicast() || address.is_broadcast())
         }
         IpAddr::V6(address) => !(address.is_unspecified() || address.is_multicast()),
     };
-    read.filter(|(address, _)| reachable(address))
+    parsed
+        .filter(|(address, _)| is_unicast(address))
         .map(|(address, port)| ClusterAddress { address, port })
         .ok_or_else(|| {
             format!("{text} (one address of this host, such as 192.0.2.1 or [2001:db8::1]:7946)")

@@ -188,20 +188,20 @@ impl GossipAdmissionGate {
     pub(super) fn claim(self: &Arc<Self>, octets: usize) -> Option<BufferReservation> {
         // Small messages are bounded by the connection limit. Exempting them keeps large
         // reservations of unauthenticated peers from blocking joins.
-        let octets = if octets <= SMALL_MESSAGE { 0 } else { octets };
-        let fits = |all: usize| Some(all + octets).filter(|all| *all <= MAX_ANNOUNCED);
-        let claimed = octets <= MAX_MESSAGE
+        let counted = if octets <= SMALL_MESSAGE { 0 } else { octets };
+        let add_if_room = |total: usize| Some(total + counted).filter(|sum| *sum <= MAX_ANNOUNCED);
+        let is_reserved = counted <= MAX_MESSAGE
             && self
                 .announced
-                .fetch_update(Ordering::AcqRel, Ordering::Acquire, fits)
+                .fetch_update(Ordering::AcqRel, Ordering::Acquire, add_if_room)
                 .is_ok();
-        if !claimed {
+        if !is_reserved {
             self.oversized.fetch_add(1, Ordering::Relaxed);
             return None;
         }
         Some(BufferReservation {
             gate: Arc::clone(self),
-            octets,
+            octets: counted,
         })
     }
 

@@ -50,7 +50,7 @@ pub(super) struct GossipStreamReader {
     /// The buffer reservation for the message being read.
     claim: Option<BufferReservation>,
     /// The encryption algorithm of the next message, on an inbound connection.
-    sealed: Option<u8>,
+    next_body_algorithm: Option<u8>,
     gate: Arc<GossipAdmissionGate>,
     /// The permit that counts an inbound connection against the connection limits; `None` for an
     /// outbound one.
@@ -119,7 +119,7 @@ impl GossipConnection {
                 is_prefix_checked: false,
                 foreign: false,
                 claim: None,
-                sealed: None,
+                next_body_algorithm: None,
                 gate,
                 _permit: permit.clone(),
             },
@@ -264,12 +264,13 @@ impl ProtoReader for GossipStreamReader {
     /// Fills `octets`. memberlist reads a message as a header and then a body, so this checks the length in a
     /// header, and reports an encrypted body that none of our keys decrypts.
     async fn read_exact(&mut self, octets: &mut [u8]) -> io::Result<()> {
-        let sealed = self.sealed.take();
+        // memberlist reads the header of an encrypted message in one call, and its body in the next.
+        let body_algorithm = self.next_body_algorithm.take();
         if octets.len() == HEADER_LEN {
             self.fill_to(HEADER_LEN).await?;
             self.reserve_message()?;
             if let [ENCRYPTED, algorithm, ..] = *self.buffer {
-                self.sealed = (self.inbound && !self.foreign).then_some(algorithm);
+                self.next_body_algorithm = (self.inbound && !self.foreign).then_some(algorithm);
             }
         }
 
@@ -284,7 +285,8 @@ impl ProtoReader for GossipStreamReader {
                 .map_err(|_| timed_out())??;
         }
 
-        if let Some(algorithm) = sealed
+        // A body with our prefix that none of our keys decrypts shows that the secrets differ.
+        if let Some(algorithm) = body_algorithm
             && octets.len() <= MAX_TEST_DECRYPT_LEN
             && !self.gate.can_decrypt(algorithm, octets)
         {
@@ -346,20 +348,25 @@ fn announced_length(octets: &[u8]) -> io::Result<Option<usize>> {
             length.map_or(Ok(None), |length| to_length(u32::from_be_bytes(length)))
         }
         COMPRESSED => Err(io::Error::new(io::ErrorKind::InvalidData, "compressed")),
-        _ => {
-            let mut length = 0_u64;
-            for (index, octet) in rest.iter().take(MAX_VARINT).enumerate() {
-                length |= u64::from(octet & 0x7f) << (7 * index);
-                if octet & 0x80 == 0 {
-                    return u32::try_from(length).map_or_else(|_| Err(too_long()), to_length);
-                }
-            }
-            if rest.len() < MAX_VARINT {
-                Ok(None)
-            } else {
-                Err(too_long())
-            }
+        _ => parse_varint_length(rest),
+    }
+}
+
+/// Parses a length that has seven bits in each octet, the lowest first. Returns `None` while it is
+/// incomplete.
+fn parse_varint_length(octets: &[u8]) -> io::Result<Option<usize>> {
+    let mut length = 0_u64;
+    for (index, octet) in octets.iter().take(MAX_VARINT).enumerate() {
+        length |= u64::from(octet & 0x7f) << (7 * index);
+        let is_last = octet & 0x80 == 0;
+        if is_last {
+            return u32::try_from(length).map_or_else(|_| Err(too_long()), to_length);
         }
+    }
+    if octets.len() < MAX_VARINT {
+        Ok(None)
+    } else {
+        Err(too_long())
     }
 }
 

@@ -112,6 +112,8 @@ impl GossipNode {
         let (Some(old_delegate), Some(old_inbox)) = (old.delegate(), self.sockets.inbox()) else {
             return Err(RenewalError::Stopped);
         };
+
+        // The new instance learns the members by joining the old one through a pipe.
         let address = self.sockets.advertise;
         let connection = |end| GossipConnection::new(end, address, Arc::clone(&self.gate), None);
         let (new_end, old_end) = tokio::io::duplex(PIPE_CAPACITY);
@@ -171,7 +173,8 @@ impl RenewalTimer {
     /// Records the numbers of live and dead members, and returns whether a renewal is needed.
     fn observe(&mut self, live: usize, dead: usize, now: Instant) -> Option<RenewalUrgency> {
         let last_observed = *self.observed.get_or_insert(now);
-        if now > last_observed + MAX_FREEZE {
+        let was_frozen = now > last_observed + MAX_FREEZE;
+        if was_frozen {
             return Some(RenewalUrgency::Overdue);
         }
         self.observed = Some(now);
@@ -181,6 +184,7 @@ impl RenewalTimer {
             return None;
         }
 
+        // Any change of the numbers starts the settling time again.
         self.counts.take_if(|(counts, _)| *counts != (live, dead));
         let (_, unchanged_since) = *self.counts.get_or_insert(((live, dead), now));
         let dead_since = *self.dead_since.get_or_insert(now);

@@ -202,7 +202,8 @@ async fn receive(
 
 /// Binds TCP and UDP to the same port.
 fn bind(address: SocketAddr) -> io::Result<(TcpListener, UdpSocket)> {
-    let mut last = io::Error::from(io::ErrorKind::AddrInUse);
+    let mut last_error = io::Error::from(io::ErrorKind::AddrInUse);
+    // The port that the system chooses for TCP may be in use for UDP.
     let tries = if address.port() == 0 {
         MAX_BIND_ATTEMPTS
     } else {
@@ -220,10 +221,10 @@ fn bind(address: SocketAddr) -> io::Result<(TcpListener, UdpSocket)> {
         let _ = udp.set_recv_buffer_size(RECEIVE_BUFFER);
         match udp.bind(&SockAddr::from(listener.local_addr()?)) {
             Ok(()) => return Ok((listener, UdpSocket::from_std(udp.into())?)),
-            Err(error) => last = error,
+            Err(error) => last_error = error,
         }
     }
-    Err(last)
+    Err(last_error)
 }
 
 /// Creates a non-blocking socket. An IPv6 socket is dual-stack.

@@ -90,10 +90,10 @@ impl MemberRequestRouter {
         if roster.address_of(&from).is_err() || !self.remember_if_new(&from, number) {
             return;
         }
-        let Ok(incoming) = Arc::clone(&self.incoming).try_acquire_owned() else {
+        let Ok(request_permit) = Arc::clone(&self.incoming).try_acquire_owned() else {
             return;
         };
-        let running = Arc::clone(&self.running_handlers).try_acquire_owned();
+        let handler_permit = Arc::clone(&self.running_handlers).try_acquire_owned();
         let request = MemberRequest {
             from: identity(&from),
             to: identity(&roster.me),
@@ -101,9 +101,9 @@ impl MemberRequestRouter {
         };
         let handlers = self.handlers.clone();
         self.runtime.spawn(async move {
-            let _incoming = incoming;
-            let outcome = match running {
-                Ok(_running) => handlers.answer(&topic, request).await,
+            let _request_permit = request_permit;
+            let outcome = match handler_permit {
+                Ok(_handler_permit) => handlers.answer(&topic, request).await,
                 Err(_) => Err(MemberFailureReason::Busy),
             };
             let failure = outcome.as_ref().err().cloned().map(shortened);

@@ -160,7 +160,7 @@ impl SettingsSender {
         // The first announcement finds the changes up to this version.
         let mut sent_version = snapshots.borrow_and_update().version();
         let mut next_announcement = Instant::now();
-        let mut announced = 0_u32;
+        let mut announcements_sent = 0_u32;
         loop {
             tokio::select! {
                 Ok(()) = snapshots.changed() => {
@@ -176,12 +176,12 @@ impl SettingsSender {
                 }
                 () = tokio::time::sleep_until(next_announcement) => {
                     let snapshot = self.settings.snapshot();
-                    let checksums = if announced < ANNOUNCEMENTS_WITHOUT_ESTIMATES {
+                    let checksums = if announcements_sent < ANNOUNCEMENTS_WITHOUT_ESTIMATES {
                         snapshot.checksums_without_estimates()
                     } else {
                         snapshot.checksums().clone()
                     };
-                    announced = announced.saturating_add(1);
+                    announcements_sent = announcements_sent.saturating_add(1);
                     self.announce(checksums, false).await;
                     let members = u32::try_from(self.roster.load().live.len()).unwrap_or(1);
                     next_announcement = Instant::now() + ANNOUNCEMENT_INTERVAL * members.max(1);
@@ -211,12 +211,14 @@ impl SettingsSender {
             let (count, _) = self.difference.get_or_insert_with(|| (0, Instant::now()));
             *count = count.saturating_add(1);
         }
-        let lasts = self.difference.is_some_and(|(count, since)| {
+        let is_persistent = self.difference.is_some_and(|(count, since)| {
             count >= MIN_DIFFERING_ANNOUNCEMENTS && since.elapsed() >= MIN_DIFFERENCE_DURATION
         });
         let roster = self.roster.load();
         let link = match roster.address_of(&self.member) {
-            Ok(address) if lasts => Some(roster.gossip.broken_link(self.member.name(), address)),
+            Ok(address) if is_persistent => {
+                Some(roster.gossip.broken_link(self.member.name(), address))
+            }
             _ => None,
         };
         self.reporter.replace(

@@ -60,6 +60,12 @@ impl OwnAddress {
         self.silent_checks = 0;
     }
 
+    /// Forgets what the checks have found, which says nothing about the next address.
+    fn reset_checks(&mut self) {
+        self.lost_since = None;
+        self.silent_checks = 0;
+    }
+
     /// Counts a check, and records whether this machine still has the address.
     fn check(&mut self) {
         self.silent_checks = self.silent_checks.saturating_add(1);
@@ -79,8 +85,7 @@ impl ClusterTask {
         if let Some(next) = self.find_better_address()
             && next.address != self.address.advertised.address
         {
-            self.address.lost_since = None;
-            self.address.silent_checks = 0;
+            self.address.reset_checks();
             self.move_to(next).await;
         }
     }
@@ -124,6 +129,7 @@ impl ClusterTask {
         self.perform(actions).await;
         self.gossip.leave(GOSSIP_LEAVE_TIMEOUT).await;
         self.gossip.shutdown().await;
+
         let me = MemberId::new(&self.config.name, rand::random());
         let reporter = ProblemReporter::new();
         let gossip = loop {
@@ -136,9 +142,12 @@ impl ClusterTask {
                 return;
             }
         };
+
         self.gossip = Arc::new(gossip);
         self.search.set_own_address(next.address);
         self.health.shared_address = SharedAddressDetector::default();
+
+        // Discovery is restarted, so that it broadcasts the new ID.
         let was_listening = self.search.discovery.is_running();
         self.set_discovery(false);
         self.me = me.clone();

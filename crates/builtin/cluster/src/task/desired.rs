@@ -48,11 +48,11 @@ impl LocalDesiredRecords {
         self.announced = None;
     }
 
-    /// Returns the records that we currently want published. `has_listed` tells whether all engines have
+    /// Returns the records that we currently want published. They are incomplete until all engines have
     /// listed their containers.
-    fn for_peers(&mut self, me: &MemberId, has_listed: bool) -> OwnDesiredRecords {
+    fn for_peers(&mut self, me: &MemberId, are_containers_listed: bool) -> OwnDesiredRecords {
         let current = self.wanted.borrow_and_update();
-        let is_complete = has_listed && current.missing_source.is_none();
+        let is_complete = are_containers_listed && current.missing_source.is_none();
         if let Some(announced) = &self.announced
             && announced.is_complete == is_complete
             && !current.has_changed()
@@ -64,6 +64,7 @@ impl LocalDesiredRecords {
             self.last_complete.clone_from(&current.by_source);
             current.by_source.clone()
         } else {
+            // A source that is missing for now keeps the records that it had.
             let mut wanted = self.last_complete.clone();
             wanted.extend(current.by_source.clone());
             wanted
@@ -93,8 +94,11 @@ impl ClusterTask {
     /// Sends our records to publish and our offers to run `publish` jobs to other members, and
     /// passes theirs to our publishers.
     pub(super) async fn share_desired(&mut self, now: Instant) {
-        let has_listed = self.tables.is_complete();
-        let wanted = self.tables.desired.for_peers(&self.me, has_listed);
+        let are_containers_listed = self.tables.is_complete();
+        let wanted = self
+            .tables
+            .desired
+            .for_peers(&self.me, are_containers_listed);
         let mut offers = self.shared.election.offers.borrow().clone();
         // Make no offers during start-up, when this member may only seem to be alone.
         if !self.start.is_over {

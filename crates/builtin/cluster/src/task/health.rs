@@ -97,8 +97,8 @@ impl ClusterTask {
 
         let seeds = self.search.seeds.lookups();
         let knows_nobody = self.knows_nobody(views);
-        let twin = self.health.shared_address.other_member(now());
-        let is_alone = knows_nobody && self.start.is_over && twin.is_none();
+        let is_address_shared = self.health.shared_address.other_member(now()).is_some();
+        let is_alone = knows_nobody && self.start.is_over && !is_address_shared;
         let mismatches = self.config_mismatches(&seeds, is_alone);
         let isolation = is_alone.then(|| self.isolation_cause(&seeds, &mismatches));
 
@@ -222,14 +222,14 @@ impl ClusterTask {
         let behind = views
             .iter()
             .filter(|view| view.state.is_live() && !view.in_sync);
-        let twin = self.health.shared_address.other_member(now()).or_else(|| {
+        let at_own_address = self.health.shared_address.other_member(now()).or_else(|| {
             let view = behind.clone().find(|view| view.address == Some(own))?;
             Some(&view.id)
         });
         let reporter = &self.health.reporter;
         // What is sent to one of the two members goes to the other, which explains any missing changes.
-        if let Some(twin) = twin {
-            let problem = problems::shared_address(&self.config.name, twin.name(), own);
+        if let Some(other) = at_own_address {
+            let problem = problems::shared_address(&self.config.name, other.name(), own);
             return reporter.replace(problems::OUT_OF_SYNC, [problem]);
         }
         let problems = behind.filter_map(|view| {
@@ -288,11 +288,14 @@ impl ClusterTask {
                 _ if !self.gossip.allows(ip) => PeerMismatch::Network,
                 JoinError::Unreachable(_) | JoinError::Closed => continue,
             };
-            let is_needed = match seeds.iter().find(|seed| seed.addresses.contains(address)) {
+            let should_be_member = match seeds.iter().find(|seed| seed.addresses.contains(address))
+            {
+                // One address of a seed is enough, so it counts only if all of them fail.
                 Some(seed) => self.join_error(seed).is_some(),
+                // A member that is alone and has no seeds depends on the peers that it discovers.
                 None => is_expected(ip) || (is_alone && seeds.is_empty()),
             };
-            if mismatch.concerns_secret() || is_needed {
+            if mismatch.concerns_secret() || should_be_member {
                 all.insert(ip, mismatch);
             }
         }

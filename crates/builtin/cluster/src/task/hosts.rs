@@ -43,8 +43,9 @@ impl HostMemory {
         // cluster, the list must not bring it back there after the next start.
         let seeds: Vec<_> = lookups.into_iter().map(|lookup| lookup.seed).collect();
         let former = &self.store.seeds;
-        let are_kept = !former.is_empty() && former.iter().all(|seed| seeds.contains(seed));
-        if are_kept || self.known.is_any_live(&addresses) {
+        let keeps_former_seeds =
+            !former.is_empty() && former.iter().all(|seed| seeds.contains(seed));
+        if keeps_former_seeds || self.known.is_any_live(&addresses) {
             self.store.seeds = seeds;
         }
         self.store.save(&self.known);

@@ -45,6 +45,9 @@ pub(super) struct DiscoveryControl {
     stop: CancellationToken,
 }
 
+/// Maximum number of lookups at a time. Each one covers all seeds.
+const MAX_CONCURRENT_LOOKUPS: usize = 1;
+
 impl ClusterTask {
     /// Starts or stops broadcast discovery.
     pub(super) fn set_discovery(&mut self, is_wanted: bool) {
@@ -196,7 +199,7 @@ impl MemberSearch {
             joins: ResultQueue::new(MAX_CONCURRENT_SENDS),
             errors: JoinErrors::default(),
             seeds,
-            lookups: ResultQueue::new(1),
+            lookups: ResultQueue::new(MAX_CONCURRENT_LOOKUPS),
             discovery: DiscoveryControl::default(),
         }
     }

@@ -168,7 +168,7 @@ async fn send_to_table(to: &TableAttachmentState, changes: &[RemoteRecordChange]
     if changes.is_empty() {
         return;
     }
-    let change = |change: &RemoteRecordChange| SourceRecordsUpdate {
+    let to_update = |change: &RemoteRecordChange| SourceRecordsUpdate {
         layer: if is_derived(change.key) {
             to.derived.layer
         } else {
@@ -182,7 +182,7 @@ async fn send_to_table(to: &TableAttachmentState, changes: &[RemoteRecordChange]
         rows: change.rows.clone(),
     };
     let batch = RecordChangeBatch {
-        changes: changes.iter().map(change).collect(),
+        changes: changes.iter().map(to_update).collect(),
         ..RecordChangeBatch::default()
     };
     // If the table is gone, no query needs the records.
