@@ -83,8 +83,9 @@ features! {
 pub const DERIVED_KEY_BIT: u64 = 1 << 40;
 
 impl ProtocolFeatures {
-    /// Returns whether `self` contains all features of `other`, apart from those that only concern
-    /// how records travel.
+    /// Returns whether `self` contains all features of `other`, apart from those that no record set
+    /// can need: three that only concern how messages travel, and `priorities`, which concerns the
+    /// records to publish.
     pub(crate) fn contains(self, other: Self) -> bool {
         let needed = Self {
             fragments: false,
@@ -125,15 +126,17 @@ impl ProtocolFeatures {
         {
             return Cow::Borrowed(sources);
         }
-        let mut chosen = sources.clone();
-        chosen.retain(|key, source| {
+
+        let mut downgraded = sources.clone();
+        downgraded.retain(|key, source| {
             for row in &mut source.rows {
                 *row = self.downgrade_row(row.clone());
             }
             source.rows.retain(|row| self.standby || !is_standby(row));
-            !source.rows.is_empty() && (self.derived || !is_derived(*key))
+            let is_key_supported = self.derived || !is_derived(*key);
+            is_key_supported && !source.rows.is_empty()
         });
-        Cow::Owned(chosen)
+        Cow::Owned(downgraded)
     }
 
     /// Replaces the marks of a record that a member with these features does not know.

@@ -41,7 +41,7 @@ pub(super) struct DesiredRecordsExchange {
     requesters: BTreeMap<MemberId, SendBudget>,
     /// The time since which this member has offered to run a `publish` job, or `None` if it offers
     /// none.
-    offering: Option<Instant>,
+    offering_since: Option<Instant>,
     /// The time at which the other members' sets of records to publish were last requested.
     requested_at: Option<Instant>,
 }
@@ -81,7 +81,7 @@ impl DesiredRecordsExchange {
             received: BTreeMap::new(),
             oversized: BTreeSet::new(),
             requesters: BTreeMap::new(),
-            offering: None,
+            offering_since: None,
             requested_at: None,
         }
     }
@@ -112,9 +112,9 @@ impl DesiredRecordsExchange {
     /// Replaces our set, and gives it a new version if it differs. Returns whether it does.
     fn replace_own(&mut self, own: DesiredRecordsMessage, now: Instant) -> bool {
         if own.offers.is_empty() {
-            self.offering = None;
+            self.offering_since = None;
         } else {
-            self.offering.get_or_insert(now);
+            self.offering_since.get_or_insert(now);
         }
 
         let is_new = own != self.own;
@@ -131,6 +131,7 @@ impl DesiredRecordsExchange {
         let kind = self.own.kind(features);
         let octets = self.encoded.entry(kind).or_insert_with(|| {
             let whole = self.own.encode(kind);
+            // Decoding checks the other limits that the recipient applies.
             if whole.len() <= max_octets && ClusterMessage::decode(&whole).is_ok() {
                 return whole;
             }
@@ -218,17 +219,16 @@ impl ReplicationState {
     /// Returns the cluster state that this member's `publish` directives need: the records that
     /// other members want published, and the leader of each publishing job.
     pub fn peer_publish_state(&self, now: Instant) -> PeerPublishState {
-        let Some(offering_since) = self.desired_sets.offering else {
+        let Some(offering_since) = self.desired_sets.offering_since else {
             return PeerPublishState::default();
         };
 
         let mut wanted = Vec::new();
         let mut held = Vec::new();
-        for (id, member) in self
-            .members
-            .iter()
-            .filter(|(_, member)| member.should_serve(now))
-        {
+        for (id, member) in &self.members {
+            if !member.should_serve(now) {
+                continue;
+            }
             let Some(desired_set) = self.desired_sets.received.get(id) else {
                 continue;
             };
@@ -347,7 +347,9 @@ impl ReplicationState {
     /// Stores the records that a member wants published to external DNS servers, without the names
     /// that it may not claim.
     pub(super) fn on_desired_set(&mut self, mut desired_set: DesiredRecordsMessage) {
-        if self.online_member(&desired_set.from).is_none() || self.desired_sets.offering.is_none() {
+        if self.online_member(&desired_set.from).is_none()
+            || self.desired_sets.offering_since.is_none()
+        {
             return;
         }
         let known = self.desired_sets.received.get(&desired_set.from);
@@ -398,7 +400,7 @@ impl ReplicationState {
     /// Requests the sets of records to publish from the members whose set we lack, and from a few
     /// others to repair lost updates.
     fn request_desired_sets(&mut self, now: Instant, actions: &mut ReplicationActions) {
-        if self.desired_sets.offering.is_none() {
+        if self.desired_sets.offering_since.is_none() {
             self.desired_sets.received.clear();
             return;
         }
@@ -419,7 +421,9 @@ impl ReplicationState {
                 .received
                 .get(&to)
                 .map_or(0, |desired_set| desired_set.version);
-            if have == 0 || index < REPAIR_FANOUT {
+            let is_missing = have == 0;
+            let is_drawn_for_repair = index < REPAIR_FANOUT;
+            if is_missing || is_drawn_for_repair {
                 let octets = ClusterMessage::DesiredSetRequest(DesiredRecordsRequest {
                     from: self.me.clone(),
                     have,

@@ -37,16 +37,13 @@ impl ReplicationState {
         }
 
         let mut counts = RecordRejectionCounts::new();
-        if let Some(member) = self.online_member(id) {
-            for row in member
-                .set
-                .sources()
-                .values()
-                .flat_map(|source| &source.rows)
-            {
-                if let Err(reason) = validate::check(row, &self.rules.allowed_zones) {
-                    *counts.entry(reason).or_default() += 1;
-                }
+        let Some(member) = self.online_member(id) else {
+            return counts;
+        };
+        let sources = member.set.sources();
+        for row in sources.values().flat_map(|source| &source.rows) {
+            if let Err(reason) = validate::check(row, &self.rules.allowed_zones) {
+                *counts.entry(reason).or_default() += 1;
             }
         }
         counts

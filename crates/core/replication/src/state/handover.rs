@@ -122,6 +122,7 @@ impl ReplicationState {
         let Some(last_seen) = self.members.get(id).map(|owner| owner.heartbeat.last_seen) else {
             return Vec::new();
         };
+        // A member that joined shortly before the owner was last seen, or after, may lack its records.
         let is_late = |member: &RemoteMember| match member.presence {
             MemberPresence::Online(since) => since + SYNC_TIME > last_seen,
             _ => false,
@@ -136,8 +137,8 @@ impl ReplicationState {
         let Some(hold) = self.hold_of(id).filter(|hold| hold.is_confirmed()) else {
             return Vec::new();
         };
-        let before = std::mem::replace(&mut hold.recipients, late.iter().cloned().collect());
-        late.retain(|id| !before.contains(id));
+        let already_sent = std::mem::replace(&mut hold.recipients, late.iter().cloned().collect());
+        late.retain(|id| !already_sent.contains(id));
         late
     }
 }

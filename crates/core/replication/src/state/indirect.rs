@@ -34,12 +34,10 @@ impl ReplicationState {
     /// Requests the heartbeats of the members that have sent nothing for too long, from themselves and
     /// from the member that was heard last. It is called once for each of our own heartbeats.
     pub(super) fn request_heartbeats(&mut self, actions: &mut ReplicationActions) {
-        for member in self
-            .members
-            .values_mut()
-            .filter(|member| member.is_online())
-        {
-            member.heartbeat.unheard_beats += 1;
+        for member in self.members.values_mut() {
+            if member.is_online() {
+                member.heartbeat.unheard_beats += 1;
+            }
         }
 
         let (unheard, heard): (Vec<_>, Vec<_>) = self
@@ -52,12 +50,12 @@ impl ReplicationState {
         for &(id, member) in &unheard {
             self.request_heartbeats_from(id, member, [id], actions);
         }
-        if let Some((id, hub)) = heard
+        if let Some((id, last_heard)) = heard
             .into_iter()
             .max_by_key(|(_, member)| member.heartbeat.heard_at)
         {
             let owners = unheard.iter().map(|&(owner, _)| owner);
-            self.request_heartbeats_from(id, hub, owners, actions);
+            self.request_heartbeats_from(id, last_heard, owners, actions);
         }
     }
 

@@ -169,11 +169,11 @@ impl LocalRecordSet {
         if self.size.records >= self.max_size.records {
             return;
         }
-        if !self
+        let does_any_fit = self
             .waiting
             .iter()
-            .any(|(key, source)| self.has_room(*key, source))
-        {
+            .any(|(key, source)| self.has_room(*key, source));
+        if !does_any_fit {
             return;
         }
 
@@ -218,7 +218,7 @@ impl LocalRecordSet {
     ) -> Vec<Bytes> {
         let needed = std::mem::take(&mut self.needed);
         let pending = self.pending.replace(Vec::new());
-        let ops = if common.contains(needed) {
+        let ops_for_all = if common.contains(needed) {
             pending
         } else {
             None
@@ -232,10 +232,12 @@ impl LocalRecordSet {
             epoch,
             max_size: MAX_GOSSIP,
         };
-        let packed = ops.and_then(|ops| {
+        let packed = ops_for_all.and_then(|ops| {
             let count = u64::try_from(ops.len()).ok()?;
-            packer.pack(version + 1 - count, &ops)
+            let first_version = version + 1 - count;
+            packer.pack(first_version, &ops)
         });
+        // Members that learn only the version pull the whole set.
         packed.unwrap_or_else(|| vec![packer.announce(version)])
     }
 
@@ -291,6 +293,7 @@ impl LocalRecordSet {
             if pending.len() < MAX_PENDING {
                 pending.push(op.encode());
             } else {
+                // Members pull the whole set instead of so many changes.
                 self.pending = None;
             }
         }

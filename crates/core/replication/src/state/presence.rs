@@ -140,7 +140,15 @@ impl ReplicationState {
             if member.is_online() {
                 return;
             }
-            self.on_returned(&id, features, now, actions);
+            member.mark_returned(features, now);
+            actions
+                .notices
+                .push(ReplicationNotice::Joined(id.clone(), address));
+            serve::reconcile(&id, member, &self.rules, now, actions);
+            if member.set.is_known() {
+                // This asks for the missed changes, and is answered only if there are any.
+                self.send_pull(&id, id.clone(), address, actions);
+            }
         } else if self.make_room(actions) {
             let mut member = RemoteMember::new(address, features, now);
             serve::reconcile(&id, &mut member, &self.rules, now, actions);
@@ -161,38 +169,9 @@ impl ReplicationState {
         self.answer_early_pulls(&id, address, now, actions);
     }
 
-    /// Marks a known member as online again, and asks for the changes that were missed meanwhile.
-    fn on_returned(
-        &mut self,
-        id: &MemberId,
-        features: ProtocolFeatures,
-        now: Instant,
-        actions: &mut ReplicationActions,
-    ) {
-        let Some(member) = self.members.get_mut(id) else {
-            return;
-        };
-        member.presence = MemberPresence::Online(now);
-        // The features are unknown if another member has handed over the records.
-        member.features = features;
-        member.hold = None;
-        member.missing_since = None;
-        member.heartbeat.last_seen = now;
-
-        let address = member.address;
-        actions
-            .notices
-            .push(ReplicationNotice::Joined(id.clone(), address));
-        serve::reconcile(id, member, &self.rules, now, actions);
-        if member.set.is_known() {
-            // The pull is answered only if there is a newer version.
-            self.send_pull(id, id.clone(), address, actions);
-        }
-    }
-
     /// Marks a member as failed, because it disappeared without a `Bye`.
     fn on_left(&mut self, id: &MemberId, now: Instant, actions: &mut ReplicationActions) {
-        // If the member has really failed, `roster` repeats this call.
+        // If the member has really failed, `reconcile_roster` repeats this call.
         if self.indirect_members(now).any(|indirect| indirect == id) {
             return;
         }
@@ -219,7 +198,11 @@ impl ReplicationState {
     ) {
         let id = &bye.owner;
         // A `Bye` with our ID cannot be current, so it is ignored.
-        if *id == self.me || !self.past.tombstones.insert(id, now) {
+        if *id == self.me {
+            return;
+        }
+        let is_new = self.past.tombstones.insert(id, now);
+        if !is_new {
             return;
         }
         self.relay(octets, actions);
@@ -255,10 +238,19 @@ impl ReplicationState {
         actions: &mut ReplicationActions,
     ) {
         let RestartNotice { owner, former } = restarted;
-        if !self.is_restart_of(&owner, &former) {
+
+        // A process can replace only another one with its name and its address.
+        if owner == former || owner.name() != former.name() {
             return;
         }
-        let Some(member) = self.members.get_mut(&owner) else {
+        let Some(former_address) = self.members.get(&former).map(|member| member.address) else {
+            return;
+        };
+        let Some(member) = self
+            .members
+            .get_mut(&owner)
+            .filter(|member| member.is_online() && member.address == former_address)
+        else {
             return;
         };
         if member.formers.contains(&former) || member.formers.len() >= MAX_FORMERS {
@@ -268,17 +260,6 @@ impl ReplicationState {
         member.formers.push(former);
         self.relay(octets, actions);
         self.replace_formers_of(&owner, now, actions);
-    }
-
-    /// Returns whether `id` is an online member with the name and the address of the member `former`.
-    fn is_restart_of(&self, id: &MemberId, former: &MemberId) -> bool {
-        if id == former || id.name() != former.name() {
-            return false;
-        }
-        match (self.online_member(id), self.members.get(former)) {
-            (Some(new), Some(old)) => new.address == old.address,
-            _ => false,
-        }
     }
 
     /// Withdraws the records of a restarted member's earlier processes, once the new process has
@@ -421,15 +402,25 @@ impl ReplicationState {
 }
 
 impl RemoteMember {
+    /// Marks a member that was absent as online again.
+    fn mark_returned(&mut self, features: ProtocolFeatures, now: Instant) {
+        self.presence = MemberPresence::Online(now);
+        // The features are unknown if another member has handed over the records.
+        self.features = features;
+        self.hold = None;
+        self.missing_since = None;
+        self.heartbeat.last_seen = now;
+    }
+
     /// Marks the member as failed. Its records stay for `dead_hold`, or are held if none is
     /// configured, and in any case stay until a live member could have refuted the report.
     fn mark_failed(&mut self, dead_hold: Option<Duration>, now: Instant) {
         let serve_for = if self.served {
-            let doubt_ends = self.heartbeat.last_seen + FALSE_FAILURE_WINDOW;
-            let grace = doubt_ends
+            let may_be_alive_until = self.heartbeat.last_seen + FALSE_FAILURE_WINDOW;
+            let time_to_refute = may_be_alive_until
                 .saturating_duration_since(now)
                 .min(REFUTATION_TIME);
-            dead_hold.unwrap_or_default().max(grace)
+            dead_hold.unwrap_or_default().max(time_to_refute)
         } else {
             Duration::ZERO
         };
@@ -456,13 +447,16 @@ impl RemoteMember {
             self.hold = None;
         }
 
-        let until = match self.presence {
-            // The failure was reported first, and the records were to stay for longer than this.
-            _ if is_hold_cancelled => until,
-            MemberPresence::Failed { until: before, .. } => until.min(before),
-            MemberPresence::Online(_) | MemberPresence::Leaving(_) => until,
+        // If a failure was reported first, the earlier end applies, unless a hold was to keep the
+        // records beyond that.
+        let served_until = match self.presence {
+            MemberPresence::Failed {
+                until: failed_until,
+                ..
+            } if !is_hold_cancelled => until.min(failed_until),
+            _ => until,
         };
-        self.presence = MemberPresence::Leaving(until);
+        self.presence = MemberPresence::Leaving(served_until);
         self.cancel_pull();
     }
 }

@@ -98,6 +98,7 @@ impl ReplicationState {
             return self.note_behind(&id, target, None, RecordPullDelay::Short, now);
         }
 
+        // Missing deltas may still be on their way, but only a snapshot starts a new epoch.
         let delay = if delta.epoch > member.set.stamp().epoch {
             RecordPullDelay::Short
         } else {
@@ -111,7 +112,8 @@ impl ReplicationState {
                 self.note_behind(&id, target, None, delay, now);
             }
             RecordSetUpdateOutcome::Dropped => {
-                if !self.note_behind(&id, target, None, delay, now) {
+                let is_new_target = self.note_behind(&id, target, None, delay, now);
+                if !is_new_target {
                     return false;
                 }
                 actions.notices.push(ReplicationNotice::Gap);

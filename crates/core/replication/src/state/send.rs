@@ -139,6 +139,7 @@ impl ReplicationState {
                 AntiEntropyDigestBuilder::new(&self.me, false, MAX_GOSSIP).short(is_short);
             digest.push(&self.own_entry());
             let mut has_progressed = false;
+            // `push` refuses an entry once the datagram is full.
             while let Some(entry) = unsent.next_if(|entry| digest.push(entry)) {
                 self.heartbeat.digest_cursor = Some(entry.owner.clone());
                 has_progressed = true;
@@ -213,9 +214,10 @@ impl ReplicationState {
             .map(|(id, member)| (id, member.address))
             .collect();
         let count = count.min(all.len());
-        for at in 0..count {
-            let other = self.rng.random_range(at..all.len());
-            all.swap(at, other);
+        // A Fisher-Yates shuffle that stops after the first `count` positions.
+        for position in 0..count {
+            let drawn = self.rng.random_range(position..all.len());
+            all.swap(position, drawn);
         }
         all.truncate(count);
         all.into_iter()

@@ -139,11 +139,10 @@ impl ReplicationState {
 
     /// Polls each online member that supports the feature for its health check results.
     fn send_polls(&self, actions: &mut ReplicationActions) {
-        for (id, member) in self
-            .members
-            .iter()
-            .filter(|(_, member)| member.is_online() && member.features.checks)
-        {
+        for (id, member) in self.online_members() {
+            if !member.features.checks {
+                continue;
+            }
             let poll = HealthBallotPoll {
                 from: self.me.clone(),
                 version: self.ballots.version,

@@ -153,21 +153,17 @@ impl RecordSetDeltaPacker<'_> {
         let head = self.owner.as_str().len() + 32;
         let room = self.max_size.checked_sub(head)?;
         let mut messages = Vec::new();
-        let mut from = 0;
-        while from < ops.len() {
-            let mut used = 0;
-            let fits = |op: &&Vec<u8>| {
-                used += op.len();
-                used <= room
-            };
-            let count = ops.iter().skip(from).take_while(fits).count();
+        let mut packed = 0;
+        while packed < ops.len() {
+            let unpacked = ops.get(packed..).unwrap_or_default();
+            let count = count_ops_that_fit(unpacked, room);
             if count == 0 {
                 return None;
             }
-            let part = ops.get(from..from + count).unwrap_or_default();
-            let version = first + u64::try_from(from).unwrap_or(u64::MAX);
+            let part = unpacked.get(..count).unwrap_or_default();
+            let version = first + u64::try_from(packed).unwrap_or(u64::MAX);
             messages.push(write_delta(self.owner, self.epoch, version, part).into());
-            from += count;
+            packed += count;
         }
         Some(messages)
     }
@@ -176,6 +172,18 @@ impl RecordSetDeltaPacker<'_> {
     pub(crate) fn announce(&self, version: u64) -> Bytes {
         write_delta(self.owner, self.epoch, version + 1, &[]).into()
     }
+}
+
+/// Returns how many of the first `ops` fit into `room` octets together.
+fn count_ops_that_fit(ops: &[Vec<u8>], room: usize) -> usize {
+    let mut used = 0;
+    for (index, op) in ops.iter().enumerate() {
+        used += op.len();
+        if used > room {
+            return index;
+        }
+    }
+    ops.len()
 }
 
 impl AntiEntropyDigestBuilder {

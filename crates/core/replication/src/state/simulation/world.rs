@@ -275,7 +275,7 @@ impl<'a> ClusterSimulation<'a> {
             SimulationEvent::Probe { viewer, subject } => self.probe(viewer, &subject),
             SimulationEvent::Boot(host) => self.boot(host),
             SimulationEvent::Complete(process) => {
-                self.call(process, ReplicationState::mark_complete)
+                self.call(process, ReplicationState::mark_complete);
             }
             SimulationEvent::End(process) => self.end(process),
             SimulationEvent::Check => {
