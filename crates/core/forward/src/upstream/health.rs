@@ -197,7 +197,7 @@ impl UpstreamHealth {
         }
         if old.finding().is_some() {
             self.streak = old.streak.clone();
-            self.tests.next_at = Some(now);
+            self.tests.schedule_at(now);
         }
     }
 
@@ -290,7 +290,7 @@ impl UpstreamHealth {
             (UpstreamTest::Root | UpstreamTest::RootServer, Ok(message)) if is_denial(message) => {
                 self.denials.is_confirmed = self.denials.count > 0;
             }
-            (UpstreamTest::Root, Ok(_)) => self.tests.follow_up = Some(UpstreamTest::RootServer),
+            (UpstreamTest::Root, Ok(_)) => self.tests.set_follow_up(UpstreamTest::RootServer),
             (UpstreamTest::RootServer, Ok(_)) => self.denials = DenialStreak::default(),
             (_, Ok(message)) if is_usable_rcode(message.rcode()) => self.test_passed(test, now),
             (_, Ok(message)) => self.test_failed(
@@ -302,10 +302,10 @@ impl UpstreamHealth {
             (_, Err(error)) => self.test_failed(test, &error.cause, now),
         }
 
-        if self.tests.follow_up.is_some() {
-            self.tests.next_at = Some(now);
+        if self.tests.has_follow_up() {
+            self.tests.schedule_at(now);
         } else if self.finding().is_some() || self.denials.is_confirmed {
-            self.tests.next_at = Some(now + TEST_INTERVAL);
+            self.tests.schedule_at(now + TEST_INTERVAL);
         }
     }
 
@@ -351,13 +351,13 @@ impl UpstreamHealth {
         let streak = self.streak.get_or_insert_with(|| FailureStreak::new(cause));
         let was_broad = streak.is_broad();
         // Later attempts are mostly for broken domains, so they count only if a test can decide.
-        let query = query.filter(|query| can_test || query.role != AttemptRole::Later);
-        streak.extend(cause, query.map(|query| query.qname));
+        let counted_query = query.filter(|query| can_test || query.role != AttemptRole::Later);
+        streak.extend(cause, counted_query.map(|query| query.qname));
 
         if streak.is_broad() && !can_test {
             streak.confirm(cause, Duration::ZERO);
         } else if streak.is_broad() && !was_broad {
-            self.tests.next_at = Some(now);
+            self.tests.schedule_at(now);
         } else if streak.finding.is_none() && (was_broad || cause.is_error_response()) {
             self.tests.request(now);
         }
@@ -378,13 +378,14 @@ impl UpstreamHealth {
             return;
         };
         // A lost packet proves nothing, unless many queries go unanswered too.
-        let is_confirmed = streak.is_broad() && streak.lacks_a_response;
-        if !cause.is_error_response() && !is_confirmed {
+        let are_many_unanswered = streak.is_broad() && streak.lacks_a_response;
+        if !cause.is_error_response() && !are_many_unanswered {
             return;
         }
         match (test, self.known_name.clone()) {
+            // It may reject only the zone's own name, so a name that it has answered decides.
             (UpstreamTest::Zone, Some(known)) => {
-                self.tests.follow_up = Some(UpstreamTest::KnownName(known));
+                self.tests.set_follow_up(UpstreamTest::KnownName(known));
             }
             _ => streak.confirm(cause, self.tests.time_since_last(now)),
         }
@@ -452,9 +453,12 @@ impl UpstreamHealth {
         if self.probes.begin(now, jitter) {
             return Some(UpstreamTest::Probe);
         }
-        self.test_due().filter(|at| *at <= now)?;
-        self.tests.next_at = None;
-        let test = match (self.tests.follow_up.take(), &self.streak) {
+        if self.test_due()? > now {
+            return None;
+        }
+
+        self.tests.unschedule();
+        let test = match (self.tests.take_follow_up(), &self.streak) {
             (Some(test), _) => test,
             (None, Some(streak)) if streak.is_broad() && self.rules.is_for_root => {
                 UpstreamTest::NewName
@@ -463,7 +467,7 @@ impl UpstreamHealth {
             (None, Some(_)) => UpstreamTest::Zone,
             (None, None) => return None,
         };
-        self.tests.last_at = Some(now);
+        self.tests.record_sent(now);
         Some(test)
     }
 
@@ -472,7 +476,7 @@ impl UpstreamHealth {
         if self.rules.max_fails == 0 || self.probes.is_failing() {
             return None;
         }
-        self.tests.next_at
+        self.tests.due()
     }
 
     fn finding(&self) -> Option<UpstreamCondition> {
