@@ -40,6 +40,39 @@ struct LastGroups {
     takes_all_names: bool,
 }
 
+/// The zones of the lines that have been put into groups so far.
+#[derive(Default)]
+struct ForwardedZones(HashMap<Name, LastGroups>);
+
+impl ForwardedZones {
+    /// Returns the position of the last group that forwards `from`, or a zone above or below it.
+    fn last_overlapping_group(&self, from: &Name) -> Option<usize> {
+        let enclosing = from
+            .ancestors()
+            .filter_map(|zone| self.0.get(&zone)?.exact)
+            .max();
+        let within = self.0.get(from).and_then(|last| last.within);
+        enclosing.max(within)
+    }
+
+    /// Returns whether an earlier line takes all names of `from`.
+    fn is_shadowed(&self, from: &Name) -> bool {
+        from.ancestors()
+            .any(|zone| self.0.get(&zone).is_some_and(|last| last.takes_all_names))
+    }
+
+    /// Records that the group at `position` forwards `from` with these `settings`.
+    fn record(&mut self, from: &Name, settings: &ForwardConfig, position: usize) {
+        let last = self.0.entry(from.clone()).or_default();
+        last.exact = Some(position);
+        last.takes_all_names |= takes_all_names(settings);
+        for zone in from.ancestors() {
+            let within = &mut self.0.entry(zone).or_default().within;
+            *within = Some(position).max(*within);
+        }
+    }
+}
+
 /// Merges lines with equal settings if there are many. Every name is still forwarded with the same
 /// settings, because a line never moves ahead of another whose zone overlaps with its own.
 pub(super) fn merge_lines(lines: Vec<Located<ForwardConfig>>) -> Vec<Located<ForwardConfig>> {
@@ -47,38 +80,20 @@ pub(super) fn merge_lines(lines: Vec<Located<ForwardConfig>>) -> Vec<Located<For
         return lines;
     }
     let mut groups: Vec<LineGroup> = Vec::new();
-    let mut last: HashMap<Name, LastGroups> = HashMap::default();
+    let mut zones = ForwardedZones::default();
     for mut line in lines.into_iter().flat_map(split_range) {
+        // Without its zone, the line can be compared with the settings of a group.
         let from = mem::replace(&mut line.from, Name::root());
-        let enclosing = from.ancestors().filter_map(|it| last.get(&it)?.exact).max();
-        let overlapping = enclosing.max(last.get(&from).and_then(|it| it.within));
-        let is_shadowed = from
-            .ancestors()
-            .any(|zone| last.get(&zone).is_some_and(|it| it.takes_all_names));
-        let may_join = |(_, group): &(usize, &LineGroup)| {
-            is_mergeable(&group.from, &group.settings)
-                && group.is_shadowed == is_shadowed
-                && group.settings == line
-        };
-        let joinable = groups
-            .iter()
-            .enumerate()
-            .skip(overlapping.unwrap_or(0))
-            .rev()
-            .take(MAX_COMPARED_GROUPS)
-            .find(may_join);
-        let position = match joinable {
-            Some((position, _)) if !from.is_root() => position,
+        let is_shadowed = zones.is_shadowed(&from);
+
+        // A line must not move ahead of one whose zone overlaps with its own.
+        let earliest = zones.last_overlapping_group(&from).unwrap_or(0);
+        let position = match find_joinable_group(&groups, earliest, &line, is_shadowed) {
+            Some(position) if !from.is_root() => position,
             _ => groups.len(),
         };
 
-        let own = last.entry(from.clone()).or_default();
-        own.exact = Some(position);
-        own.takes_all_names |= takes_all_names(&line);
-        for zone in from.ancestors() {
-            let within = &mut last.entry(zone).or_default().within;
-            *within = Some(position).max(*within);
-        }
+        zones.record(&from, &line, position);
         match groups.get_mut(position) {
             Some(group) => group.merged.push(Located::new(from, &line.position)),
             None => groups.push(LineGroup {
@@ -90,6 +105,22 @@ pub(super) fn merge_lines(lines: Vec<Located<ForwardConfig>>) -> Vec<Located<For
         }
     }
     groups.into_iter().map(LineGroup::into_line).collect()
+}
+
+/// Returns the position of the last group that `line` can join, at `earliest` or later.
+fn find_joinable_group(
+    groups: &[LineGroup],
+    earliest: usize,
+    line: &Located<ForwardConfig>,
+    is_shadowed: bool,
+) -> Option<usize> {
+    let first_compared = earliest.max(groups.len().saturating_sub(MAX_COMPARED_GROUPS));
+    (first_compared..groups.len()).rfind(|&position| {
+        let group = &groups[position];
+        is_mergeable(&group.from, &group.settings)
+            && group.is_shadowed == is_shadowed
+            && group.settings == *line
+    })
 }
 
 /// Returns a line for each zone of a line that has an address range.

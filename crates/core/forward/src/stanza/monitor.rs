@@ -66,7 +66,9 @@ pub(super) async fn run(
         let is_unsettled = monitor.inspect(&stanza);
         drop(stanza);
         let next_check = next_tick(now(), CHECK_INTERVAL).into();
-        if is_unsettled || timeout_at(next_check, wakeup.notified()).await.is_ok() {
+        let needs_early_check =
+            is_unsettled || timeout_at(next_check, wakeup.notified()).await.is_ok();
+        if needs_early_check {
             sleep(INTERVAL).await;
         }
     }
@@ -102,38 +104,20 @@ impl UpstreamProblemMonitor {
             .iter()
             .filter_map(|upstream| upstream.outage())
             .collect();
-        let suspects = std::mem::replace(&mut self.suspects, names(&outages));
-        outages.retain(|outage| suspects.contains(&outage.upstream));
-        let is_rescued = self.has_next && stanza.passes_its_errors_on();
-        let is_total = outages.len() == upstreams.len() && !is_rescued;
+        // An upstream must fail two checks in a row, so that a single lost packet is not reported.
+        let earlier_suspects = std::mem::replace(&mut self.suspects, names(&outages));
+        outages.retain(|outage| earlier_suspects.contains(&outage.upstream));
+        let falls_back_to_next = self.has_next && stanza.passes_its_errors_on();
+        let is_total = outages.len() == upstreams.len() && !falls_back_to_next;
 
         let kind = if is_total {
             problems::NO_UPSTREAM
         } else {
             problems::UPSTREAM_FAILS
         };
-        let before = std::mem::replace(&mut self.down, names(&outages));
-        for outage in outages.iter().filter(|it| !before.contains(&it.upstream)) {
-            let UpstreamOutage {
-                upstream,
-                cause,
-                remedy,
-                ..
-            } = outage;
-            tracing::warn!(
-                plugin = "forward",
-                to = %upstream,
-                cause,
-                problem = kind.code,
-                hint = remedy,
-                "upstream is down"
-            );
-        }
-        for upstream in upstreams.iter().map(|it| &**it.label()) {
-            if before.contains(upstream) && !self.down.contains(upstream) {
-                tracing::info!(plugin = "forward", to = %upstream, "upstream is up again");
-            }
-        }
+        let previously_down = std::mem::replace(&mut self.down, names(&outages));
+        log_new_outages(&outages, &previously_down, kind.code);
+        self.log_recoveries(upstreams, &previously_down);
 
         if is_total {
             self.reporter.supersede(problems::UPSTREAM_FAILS);
@@ -157,6 +141,14 @@ impl UpstreamProblemMonitor {
             .take(MAX_ZONES)
             .map(|zone| problems::no_upstream(zone, &outages));
         self.reporter.replace(problems::NO_UPSTREAM, total);
+    }
+
+    fn log_recoveries(&self, upstreams: &[Arc<Upstream>], previously_down: &BTreeSet<String>) {
+        for upstream in upstreams.iter().map(|upstream| &**upstream.label()) {
+            if previously_down.contains(upstream) && !self.down.contains(upstream) {
+                tracing::info!(plugin = "forward", to = %upstream, "upstream is up again");
+            }
+        }
     }
 
     fn report_tcp(&self, upstreams: &[Arc<Upstream>]) {
@@ -260,4 +252,24 @@ impl UpstreamProblemMonitor {
 
 fn names(outages: &[UpstreamOutage]) -> BTreeSet<String> {
     outages.iter().map(|it| it.upstream.clone()).collect()
+}
+
+fn log_new_outages(
+    outages: &[UpstreamOutage],
+    previously_down: &BTreeSet<String>,
+    problem_code: &str,
+) {
+    for outage in outages {
+        if previously_down.contains(&outage.upstream) {
+            continue;
+        }
+        tracing::warn!(
+            plugin = "forward",
+            to = %outage.upstream,
+            cause = outage.cause,
+            problem = problem_code,
+            hint = outage.remedy,
+            "upstream is down"
+        );
+    }
 }
