@@ -94,18 +94,19 @@ impl WithheldZones {
         qtype: Rtype,
     ) -> Option<SpecialUseZone<'q>> {
         let name = qname.as_wire();
+        // A single label lies in the root zone, whose name takes one octet.
         let in_root = || {
             let kind = self.single_labels?;
             single_label::matches(name, qtype).then_some((1, kind))
         };
-        let (length, kind) = self
+        let (apex_length, kind) = self
             .zones
             .enclosing(name)
             .next()
             .copied()
             .or_else(in_root)?;
         Some(SpecialUseZone {
-            apex: name.get(name.len() - length..)?,
+            apex: name.get(name.len() - apex_length..)?,
             kind,
             is_configured: true,
         })

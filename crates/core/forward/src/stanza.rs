@@ -586,12 +586,13 @@ fn build_upstreams(
     targets
         .iter()
         .take(MAX_UPSTREAMS)
-        .map(
-            |target| match known.iter().find(|upstream| upstream.target() == target) {
+        .map(|target| {
+            let existing = known.iter().find(|upstream| upstream.target() == target);
+            match existing {
                 Some(upstream) => Arc::clone(upstream),
                 None => Upstream::new(target.clone(), settings, &[]),
-            },
-        )
+            }
+        })
         .collect()
 }
 

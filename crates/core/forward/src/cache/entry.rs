@@ -124,8 +124,10 @@ impl CacheEntry {
             _ => 1,
         };
         usage.last_hit = Some(now);
-        let share = u64::from(self.ttl()) * u64::from(prefetch.percentage);
-        usage.hits >= prefetch.amount && u64::from(remaining) <= share.div_ceil(100).max(1)
+
+        let hundredths = u64::from(self.ttl()) * u64::from(prefetch.percentage);
+        let final_seconds = hundredths.div_ceil(100).max(1);
+        usage.hits >= prefetch.amount && u64::from(remaining) <= final_seconds
     }
 
     /// Copies the hit statistics from the older cache entry that this one replaces, so that it

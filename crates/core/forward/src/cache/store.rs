@@ -49,17 +49,21 @@ struct EvictionCounter(CacheStoreMetrics);
 
 impl CacheStore {
     pub(super) fn new(bounds: CacheStoreLimits, metrics: CacheStoreMetrics) -> Self {
+        // Every entry weighs at least its share of the memory, so one capacity enforces both limits.
         let min_weight = bounds.octets / bounds.entries.max(1);
-        let weight = match min_weight {
+        let weight_capacity = match min_weight {
             0 => bounds.octets,
-            least => least.saturating_mul(bounds.entries),
+            _ => min_weight.saturating_mul(bounds.entries),
         };
         // This bounds how many evicted keys are remembered, too.
-        let expected = bounds.entries.min(bounds.octets / SMALLEST_ENTRY);
-        let shards = 1 << (weight / MIN_SHARD_SIZE).clamp(1, MAX_SHARDS).ilog2();
+        let expected_entries = bounds.entries.min(bounds.octets / SMALLEST_ENTRY);
+        let shards = 1
+            << (weight_capacity / MIN_SHARD_SIZE)
+                .clamp(1, MAX_SHARDS)
+                .ilog2();
         let options = OptionsBuilder::new()
-            .estimated_items_capacity(usize::try_from(expected).unwrap_or(usize::MAX))
-            .weight_capacity(weight)
+            .estimated_items_capacity(usize::try_from(expected_entries).unwrap_or(usize::MAX))
+            .weight_capacity(weight_capacity)
             .shards(shards)
             .build()
             .expect("the capacities are set");

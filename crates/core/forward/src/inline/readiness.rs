@@ -122,13 +122,15 @@ impl<T: InlineForwardRequest> InlineUdpForwarder<T> {
         now: Instant,
         each: &mut impl FnMut(T, InlineForwardOutcome),
     ) {
+        // Queries without a response stay at the front of the queue, so their count is also the
+        // position of the next one.
         let mut empty_reads = 0;
         while empty_reads < MAX_EMPTY_READS
             && let Some(sent) = self.take_unwatched(index, empty_reads)
         {
-            if !sent.is_pending(&self.sockets)
-                || self.read(sent.key, now, each) == SocketReadOutcome::Done
-            {
+            let has_ended = !sent.is_pending(&self.sockets)
+                || self.read(sent.key, now, each) == SocketReadOutcome::Done;
+            if has_ended {
                 self.watch_overtaken(index, empty_reads, now, each);
                 empty_reads = 0;
             } else if self.is_slow(sent.key, now) {

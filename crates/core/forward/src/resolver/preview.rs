@@ -51,28 +51,34 @@ impl Resolver {
     /// the name.
     pub fn preview(&self, question: &Question) -> Option<ForwardPreview> {
         let first = self.fetcher.matching_stanza(question)?;
-        let following = |(stanza, _): &(usize, _)| {
+        let next_match = |(position, _): &(usize, _)| {
             self.fetcher
                 .stanzas
-                .find(&question.qname, question.qtype, stanza + 1)
+                .find(&question.qname, question.qtype, position + 1)
         };
-        let mut matching = std::iter::successors(Some(first), following);
-        // A special-use name skips the directives that do not forward it.
-        let mut usable: Vec<_> = self
+        let mut matching = std::iter::successors(Some(first), next_match);
+
+        // A special-use name skips the directives that do not forward it. The others are looked
+        // up among the matching ones to learn their positions.
+        let mut chain: Vec<_> = self
             .fetcher
             .usable_stanzas(question)
             .filter_map(|usable| matching.find(|(_, stanza)| Arc::ptr_eq(usable, stanza)))
             .collect();
-        if usable.is_empty() {
-            usable.push(first);
+        if chain.is_empty() {
+            chain.push(first);
         }
-        usable.into_iter().rfold(None, |next, (stanza, forward)| {
-            Some(ForwardPreview {
-                stanza,
-                upstreams: forward.upstreams_in_order(question),
-                next: next.map(Box::new),
-            })
-        })
+
+        // Each preview contains the next, so the last one is built first.
+        let mut preview = None;
+        for (position, stanza) in chain.into_iter().rev() {
+            preview = Some(ForwardPreview {
+                stanza: position,
+                upstreams: stanza.upstreams_in_order(question),
+                next: preview.map(Box::new),
+            });
+        }
+        preview
     }
 }
 

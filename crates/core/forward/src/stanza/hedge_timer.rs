@@ -37,14 +37,14 @@ impl HedgeTimer {
         let probe_at = match transport {
             Transport::Udp => round_trip
                 .map(overdue)
-                .filter(|&overdue| overdue < delay.usual)
+                .filter(|&overdue| overdue < delay.within_budget)
                 .map(|overdue| at + overdue),
             Transport::Tcp => None,
         };
         Self {
             probe_at,
-            hedge_at: at + delay.usual,
-            hedge_by: at + delay.longest,
+            hedge_at: at + delay.within_budget,
+            hedge_by: at + delay.over_budget,
         }
     }
 

@@ -142,13 +142,21 @@ impl UpstreamRefreshTask {
             else {
                 return;
             };
+            // This tells the start of the stanza that the first lookups have finished.
             drop(done.take());
+
             for upstream in upstreams.iter() {
                 upstream.transports.sweep_idle().await;
             }
             drop(upstreams);
-            let due = self.origins.iter().filter_map(UpstreamAddressSource::due);
-            sleep_until(due.fold(next_tick(now(), CHECK_INTERVAL).into(), Instant::min)).await;
+
+            let next_check: Instant = next_tick(now(), CHECK_INTERVAL).into();
+            let wake = self
+                .origins
+                .iter()
+                .filter_map(UpstreamAddressSource::due)
+                .fold(next_check, Instant::min);
+            sleep_until(wake).await;
         }
     }
 
@@ -246,8 +254,12 @@ fn lookup_upstreams(block: &[Weak<ForwardStanza>], name: &Name) -> Vec<Vec<Arc<U
         let origins = stanza.origins.load();
         let is_usable = |upstream: &&Arc<Upstream>| {
             let addr = upstream.target().addr;
-            !origins.iter().any(|origin| origin.is_host_of(addr))
-                && (name.label_count() > 1 || special_use::is_private(addr.ip()))
+            // An upstream that is given by name must not decide on its own address.
+            if origins.iter().any(|origin| origin.is_host_of(addr)) {
+                return false;
+            }
+            // A single label is a local name, which public servers must not see.
+            name.label_count() > 1 || special_use::is_private(addr.ip())
         };
         let upstreams = stanza.upstreams_for(&qname, Rtype::A);
         found.push(upstreams.iter().filter(is_usable).cloned().collect());

@@ -100,7 +100,7 @@ impl UpstreamSelectionPolicy {
 }
 
 impl UpstreamAttemptPlan {
-    /// Plans a query. `max_failures` is the configured limit: 0 leaves only the limit of
+    /// Plans a query. A `configured_limit` on failures of 0 leaves only the limit of
     /// [`ROUNDS`], and `None` means twice the number of upstreams, not counting slow attempts,
     /// since under packet loss the next datagram may get through. If all upstreams are down, each
     /// is tried once in case one has recovered.
@@ -108,7 +108,7 @@ impl UpstreamAttemptPlan {
         policy: UpstreamSelectionPolicy,
         candidates: &[UpstreamCandidate],
         turn: usize,
-        max_failures: Option<usize>,
+        configured_limit: Option<usize>,
         rng: &mut impl Rng,
     ) -> Self {
         let count = candidates.len();
@@ -127,12 +127,13 @@ impl UpstreamAttemptPlan {
                 .map(|candidate| policy.rank(candidate.condition))
         });
 
-        let counts_slow = all_down || max_failures.is_some();
-        let mut max_failures = match max_failures {
+        let counts_slow = all_down || configured_limit.is_some();
+        let mut max_failures = match configured_limit {
             None => 2 * count,
             Some(0) => usize::from(ROUNDS) * count,
             Some(bound) => bound,
         };
+        // Each upstream is tried once, in case one has recovered.
         if all_down {
             max_failures = max_failures.min(count);
         }
@@ -348,7 +349,7 @@ mod tests {
                     latencies.push(now + Duration::from_millis(1));
                     break;
                 }
-                now += HedgeDelay::new(Some(KNOWN), attempt.round, true).longest;
+                now += HedgeDelay::new(Some(KNOWN), attempt.round, true).over_budget;
                 plan.record_slow();
             }
         }

@@ -245,11 +245,17 @@ impl<'a, L: LateAnswerHandler> HedgedUpstreamQuery<'a, L> {
             attempts.exclusive = Some(ExclusiveUpstream { index, until });
         }
 
-        let role = self.role_of_newest(attempts, condition);
-        let timer = self.hedge_timer(attempts, upstream, options.transport, round, started);
+        let is_repeat = attempts.plan.has_tried_all();
+        let role = self.attempt_role(number, condition, is_repeat);
+        let pace = self.pacing_transport(upstream, options.transport);
+        let timer = match attempts.exclusive {
+            Some(_) => HedgeTimer::exclusive(upstream, pace, round, started),
+            None => HedgeTimer::new(upstream, pace, round, is_repeat, started),
+        };
         let is_refused = resumed
             .as_ref()
             .is_some_and(|exchange| exchange.is_refused(upstream.refusals()));
+        // Nobody waits for an upstream that stalls, so the next attempt starts at once.
         attempts.newest = (role != AttemptRole::Alongside).then_some(NewestUpstreamAttempt {
             number,
             upstream,
@@ -283,41 +289,30 @@ impl<'a, L: LateAnswerHandler> HedgedUpstreamQuery<'a, L> {
             && attempt.upstream + 1 < self.upstreams.len()
     }
 
-    /// Returns the role of the attempt that was counted last, whose upstream is in `condition`.
-    fn role_of_newest(
+    /// Returns the role of the attempt with this `number`, whose upstream is in `condition`.
+    /// `is_repeat` is set if every upstream has been tried.
+    fn attempt_role(
         &self,
-        attempts: &QueryAttempts<'a>,
+        number: u32,
         condition: UpstreamCondition,
+        is_repeat: bool,
     ) -> AttemptRole {
-        let is_repeat = attempts.plan.has_tried_all();
         match condition {
             UpstreamCondition::Stalling if !is_repeat && can_resolve(self.upstreams) => {
                 AttemptRole::Alongside
             }
-            _ if attempts.count == 1 => AttemptRole::First,
+            _ if number == 1 => AttemptRole::First,
             _ => AttemptRole::Later,
         }
     }
 
-    /// Creates the timer that decides when an attempt over `transport` is slow.
-    fn hedge_timer(
-        &self,
-        attempts: &QueryAttempts<'a>,
-        upstream: &Upstream,
-        transport: Transport,
-        round: u32,
-        started: Instant,
-    ) -> HedgeTimer {
+    /// Returns the transport whose delays decide when an attempt over `transport` is slow.
+    fn pacing_transport(&self, upstream: &Upstream, transport: Transport) -> Transport {
         // A datagram between attempts over TCP keeps their pace, so that they do not pile up.
-        let pace = match transport {
+        match transport {
             Transport::Udp => upstream.transports.transport_for(self.question),
             Transport::Tcp => Transport::Tcp,
-        };
-        if attempts.exclusive.is_some() {
-            return HedgeTimer::exclusive(upstream, pace, round, started);
         }
-        let is_repeat = attempts.plan.has_tried_all();
-        HedgeTimer::new(upstream, pace, round, is_repeat, started)
     }
 
     /// Returns how to send an attempt, or `None` to skip it. The last attempt after datagrams uses
@@ -330,13 +325,14 @@ impl<'a, L: LateAnswerHandler> HedgedUpstreamQuery<'a, L> {
     ) -> Option<UpstreamSendOptions> {
         let transports = &upstream.transports;
         let is_last = round >= u32::from(MAX_SENDS);
-        let (transport, sent) = match transports.transport_for(self.question) {
+        // The other transport gets one try, because some upstreams answer over only one of them.
+        let (transport, earlier_sends) = match transports.transport_for(self.question) {
             Transport::Udp if is_last => (Transport::Tcp, round),
             Transport::Tcp if is_last => return None,
             Transport::Tcp if round == 1 && transports.allows_udp() => (Transport::Udp, 0),
-            usual => (usual, round),
+            preferred => (preferred, round),
         };
-        let edns = transports.is_offered_edns(self.question, sent, Instant::now());
+        let edns = transports.is_offered_edns(self.question, earlier_sends, Instant::now());
         Some(UpstreamSendOptions {
             transport,
             new_socket,
@@ -348,22 +344,19 @@ impl<'a, L: LateAnswerHandler> HedgedUpstreamQuery<'a, L> {
     async fn on_finished(
         &self,
         attempts: &mut QueryAttempts<'a>,
-        FinishedUpstreamAttempt {
-            number,
-            upstream_index: index,
-            result,
-        }: FinishedUpstreamAttempt,
+        finished: FinishedUpstreamAttempt,
     ) -> Option<ForwardAnswer> {
+        let index = finished.upstream_index;
         let upstream = self.upstreams.get(index)?;
         let is_newest = attempts
             .newest
-            .take_if(|newest| newest.number == number)
+            .take_if(|newest| newest.number == finished.number)
             .is_some();
         let is_exclusive = attempts
             .exclusive
             .is_some_and(|exclusive| exclusive.index == index);
 
-        match result {
+        match finished.result {
             Ok(message) => {
                 let answer = ForwardAnswer::from_upstream(message, Arc::clone(upstream.label()));
                 attempts.plan.record_response(index);
@@ -420,8 +413,8 @@ impl<'a, L: LateAnswerHandler> HedgedUpstreamQuery<'a, L> {
         newest.upstream.probe_soon();
         // Several silent upstreams in a row must not cost the time of a probe each.
         if let Some(exclusive) = attempts.exclusive {
-            let between = exclusive.index + 1..self.upstreams.len() - 1;
-            for upstream in self.upstreams.get(between).unwrap_or_default() {
+            let backups_before_last = exclusive.index + 1..self.upstreams.len() - 1;
+            for upstream in self.upstreams.get(backups_before_last).unwrap_or_default() {
                 upstream.probe_soon();
             }
         }

@@ -105,6 +105,7 @@ fn read_upstreams(
         let upstream =
             upstream::parse(&token.text).map_err(|message| words.error_at(token, message));
         let Some(upstream) = scope.sink.ok_or_record(upstream) else {
+            // It has its own error, and counts so that no second one says that there are none.
             count += 1;
             continue;
         };

@@ -10,10 +10,10 @@ pub(crate) struct HedgeDelay {
     /// The normal delay before the next upstream is queried too: twice the smoothed round-trip
     /// time, from 50 to 250 ms. If the next upstream has been tried before, a repeat would not be
     /// faster, so the limit is 1 s. Doubled in the last passes over the upstreams.
-    pub(crate) usual: Duration,
+    pub(crate) within_budget: Duration,
     /// The delay while the hedge budget is used up: the retransmission timeout of RFC 6298 §2.3,
     /// from 75 ms to 1 s.
-    pub(crate) longest: Duration,
+    pub(crate) over_budget: Duration,
 }
 
 impl HedgeDelay {
@@ -25,31 +25,31 @@ impl HedgeDelay {
         } else {
             MAX_DELAY
         };
-        let unknown = if is_repeat {
+        let unmeasured_delay = if is_repeat {
             DEFAULT_REPEAT_DELAY
         } else {
             MAX_DELAY
         };
-        let usual = round_trip.map_or(unknown, |known| {
-            (2 * known.smoothed).clamp(MIN_DELAY, limit)
+        let within_budget = round_trip.map_or(unmeasured_delay, |estimate| {
+            (2 * estimate.smoothed).clamp(MIN_DELAY, limit)
         });
-        let longest = round_trip.map_or(unknown, |known| {
-            retransmission_timeout(known)
+        let over_budget = round_trip.map_or(unmeasured_delay, |estimate| {
+            retransmission_timeout(estimate)
                 .clamp(MIN_THROTTLED_DELAY, MAX_THROTTLED_DELAY)
-                .max(usual)
+                .max(within_budget)
         });
-        let times = if round < LAST_ROUND { 1 } else { 2 };
+        let backoff_factor = if round < LAST_ROUND { 1 } else { 2 };
         Self {
-            usual: times * usual,
-            longest: times * longest,
+            within_budget: backoff_factor * within_budget,
+            over_budget: backoff_factor * over_budget,
         }
     }
 
     /// Raises both delays to at least `least`.
     pub(crate) fn at_least(self, least: Duration) -> Self {
         Self {
-            usual: self.usual.max(least),
-            longest: self.longest.max(least),
+            within_budget: self.within_budget.max(least),
+            over_budget: self.over_budget.max(least),
         }
     }
 }
@@ -99,7 +99,7 @@ mod tests {
 
     #[test]
     fn the_hedge_delay_follows_the_round_trip_within_bounds() {
-        for (round_trip, round, is_repeat, usual, longest) in [
+        for (round_trip, round, is_repeat, within_budget, over_budget) in [
             (None, 0, false, 250, 250),
             (None, 0, true, 500, 500),
             (Some((1, 0)), 0, false, 50, 75),
@@ -114,8 +114,11 @@ mod tests {
             let round_trip = round_trip.map(|(smoothed, variation)| known(smoothed, variation));
             let delay = HedgeDelay::new(round_trip, round, is_repeat);
             assert_eq!(
-                (delay.usual.as_millis(), delay.longest.as_millis()),
-                (usual, longest),
+                (
+                    delay.within_budget.as_millis(),
+                    delay.over_budget.as_millis()
+                ),
+                (within_budget, over_budget),
                 "{round_trip:?} {round} {is_repeat}"
             );
         }

@@ -42,16 +42,17 @@ impl RttEstimator {
             .clamp(1, MASK);
         let (smoothed, variation) = match self.micros.load(Ordering::Relaxed) {
             0 => (sample, sample / 2),
-            before => {
-                let smoothed = before >> 32;
-                let variation = before & MASK;
-                let distance = smoothed.abs_diff(sample);
-                let variation = if distance > variation {
-                    variation + (distance - variation) / 4
+            packed => {
+                let old_smoothed = packed >> 32;
+                let old_variation = packed & MASK;
+                let deviation = old_smoothed.abs_diff(sample);
+                // The variation falls slowly, because cache hits do not make misses any faster.
+                let variation = if deviation > old_variation {
+                    old_variation + (deviation - old_variation) / 4
                 } else {
-                    variation - (variation - distance) / 32
+                    old_variation - (old_variation - deviation) / 32
                 };
-                (smoothed - smoothed / 8 + sample / 8, variation)
+                (old_smoothed - old_smoothed / 8 + sample / 8, variation)
             }
         };
         let micros = smoothed.clamp(1, MASK) << 32 | variation.min(MASK);

@@ -104,12 +104,13 @@ impl Upstream {
         }
     }
 
-    /// Follows an unanswered probe for the root with one for an ordinary name. Some routers ignore
-    /// the root, and no client's query shows that they work while they are down or this host is a standby.
+    /// Follows an unanswered probe for the root with one for an ordinary name, while the upstream
+    /// is down or this host is a standby.
     async fn probe_ordinary_name(&self) -> Option<Rcode> {
         let is_for_root = self.settings.tests.probe.octets().first() == Some(&0);
         let is_down = self.condition() == UpstreamCondition::Down;
         let lacks_queries = is_down || self.has_requested_probes.load(Ordering::Relaxed);
+        // Some routers ignore the root, and without clients' queries nothing shows that they work.
         if !is_for_root || !lacks_queries {
             return None;
         }

@@ -48,13 +48,15 @@ impl TlsConnectors {
             .identity
             .as_ref()
             .map(|(certificate, key)| CertificateKeyPaths { certificate, key });
+
         let mut hasher = DefaultHasher::new();
         authorities.roots.hash(&mut hasher);
         let mut client = portolan_client::client_config(authorities, identity)?;
         let all_schemes = client.crypto_provider().signature_verification_algorithms;
         let resolver = &client.client_auth_cert_resolver;
-        let own = resolver.resolve(&[], &all_schemes.supported_schemes());
-        own.as_ref().map(|key| &key.cert).hash(&mut hasher);
+        let client_key = resolver.resolve(&[], &all_schemes.supported_schemes());
+        client_key.as_ref().map(|key| &key.cert).hash(&mut hasher);
+
         client.resumption = Resumption::in_memory_sessions(SESSION_CACHE_SIZE);
         let mut https = client.clone();
         // RFC 8484 §5.2: HTTP/2 is the minimum version.

@@ -110,6 +110,7 @@ impl<L: LateAnswerHandler> OvertakenAttempts<L> {
                 silent_upstreams.insert(finished.upstream_index);
             }
         }
+        // A hedge was necessary for each attempt that is still unanswered.
         self.hedging.refund(unanswered.min(self.hedges));
 
         while let Some(finished) = self.running.next().await {

@@ -151,15 +151,15 @@ impl ConnectionActivity {
             let due = {
                 let traffic = self.traffic.lock();
                 let now = Instant::now();
-                let expire = traffic
+                let idle_timeout = traffic
                     .keepalive
-                    .map(|theirs| theirs - KEEPALIVE_MARGIN.min(theirs / 2))
+                    .map(|keepalive| keepalive - KEEPALIVE_MARGIN.min(keepalive / 2))
                     .unwrap_or(Duration::MAX)
                     .min(self.limits.expire);
                 match traffic.waiting {
-                    0 if now >= traffic.used + expire => return,
-                    0 => traffic.used + expire,
-                    _ => now + expire.max(RECHECK_INTERVAL),
+                    0 if now >= traffic.used + idle_timeout => return,
+                    0 => traffic.used + idle_timeout,
+                    _ => now + idle_timeout.max(RECHECK_INTERVAL),
                 }
             };
             timeout_at(due, self.keepalive_changed.notified())

@@ -93,7 +93,7 @@ struct ConnectionState {
     /// The number of queries sent on the connection so far.
     sent: u64,
     /// Whether the upstream has ever responded out of order on this connection.
-    has_overtaken: bool,
+    has_answered_out_of_order: bool,
     /// The number of responses received.
     answered: u32,
 }
@@ -139,7 +139,7 @@ impl PipelinedConnection {
             activity: Arc::clone(&activity),
             waiting: BTreeMap::new(),
             sent: 0,
-            has_overtaken: false,
+            has_answered_out_of_order: false,
             answered: 0,
         }));
         let connection = Self {
@@ -186,8 +186,8 @@ impl PipelinedConnection {
 
     /// Returns whether the upstream has responded out of order on this connection, which shows that
     /// queries do not block each other.
-    pub(crate) fn has_overtaken(&self) -> bool {
-        self.state.lock().has_overtaken
+    pub(crate) fn has_answered_out_of_order(&self) -> bool {
+        self.state.lock().has_answered_out_of_order
     }
 
     /// Returns whether `other` is a handle to the same connection.
@@ -308,7 +308,8 @@ impl ConnectionState {
             .on_response(waiter.as_ref().map(|waiter| waiter.since), now);
         self.answered = self.answered.saturating_add(1);
         if let Some(waiter) = waiter {
-            self.has_overtaken = self.has_overtaken || self.has_before(waiter.number);
+            self.has_answered_out_of_order =
+                self.has_answered_out_of_order || self.has_before(waiter.number);
             waiter.response.send(Ok(message)).ok();
         }
     }
@@ -488,7 +489,7 @@ mod tests {
             peer.write_u16(3).await.unwrap();
             peer.write_all(&query).await.unwrap();
             queries.remove(index).answer().await.unwrap();
-            assert_eq!(connection.has_overtaken(), overtakes);
+            assert_eq!(connection.has_answered_out_of_order(), overtakes);
         }
     }
 

@@ -53,18 +53,23 @@ impl ConnectionPool {
     ) -> ChosenConnection {
         let mut connections = self.connections.lock();
         connections.retain(|connection| connection.status(now).usable);
-        let (depth, limit) = if self.is_serial.load(Ordering::Relaxed) {
+        let (busy_from, max_connections) = if self.is_serial.load(Ordering::Relaxed) {
             (1, MAX_SERIAL_CONNECTIONS)
         } else {
             (PIPELINE_DEPTH, MAX_CONNECTIONS)
         };
-        let best = connections
+
+        // Of equal connections the youngest wins, so that surplus ones expire.
+        let least_busy = connections
             .iter()
             .rev()
             .map(|connection| (connection, connection.status(now)))
-            .min_by_key(|(_, status)| (status.waiting >= depth || !status.open, status.waiting));
-        if let Some((connection, status)) = best
-            && (status.waiting < depth || connections.len() >= limit)
+            .min_by_key(|(_, status)| {
+                let would_delay_query = status.waiting >= busy_from || !status.open;
+                (would_delay_query, status.waiting)
+            });
+        if let Some((connection, status)) = least_busy
+            && (status.waiting < busy_from || connections.len() >= max_connections)
         {
             return ChosenConnection::known(connection, status);
         }
@@ -73,27 +78,28 @@ impl ConnectionPool {
 
     /// Chooses an idle or new connection for a query that is stuck behind another one. Returns
     /// `None` if the pool is full, or if the upstream is known to respond out of order.
-    pub(crate) fn choose_idle(
+    pub(crate) fn choose_idle_or_new(
         &self,
         now: Instant,
         open: impl FnOnce() -> PipelinedConnection,
     ) -> Option<ChosenConnection> {
         let mut connections = self.connections.lock();
-        if connections.iter().any(PipelinedConnection::has_overtaken) {
+        // If the upstream answers out of order, no query is stuck, and another connection is no help.
+        if connections
+            .iter()
+            .any(PipelinedConnection::has_answered_out_of_order)
+        {
             return None;
         }
+
         connections.retain(|connection| connection.status(now).usable);
-        let idle = connections
-            .iter()
-            .rev()
-            .map(|connection| (connection, connection.status(now)))
-            .filter(|(_, status)| status.waiting == 0)
-            .max_by_key(|(_, status)| status.open);
-        if let Some((connection, status)) = idle {
-            return Some(ChosenConnection::known(connection, status));
+        if let Some(idle) = oldest_idle(&connections, now) {
+            return Some(idle);
         }
-        (connections.len() < MAX_CONNECTIONS)
-            .then(|| ChosenConnection::opened(open(), &mut connections))
+        if connections.len() >= MAX_CONNECTIONS {
+            return None;
+        }
+        Some(ChosenConnection::opened(open(), &mut connections))
     }
 
     /// Adds a connection that has responded, unless the pool has it or is full. It may be that of a
@@ -173,6 +179,16 @@ impl ChosenConnection {
     }
 }
 
+/// Returns the oldest connection without pending queries. Established connections come first.
+fn oldest_idle(connections: &[PipelinedConnection], now: Instant) -> Option<ChosenConnection> {
+    let (connection, status) = connections
+        .iter()
+        .map(|connection| (connection, connection.status(now)))
+        .filter(|(_, status)| status.waiting == 0)
+        .min_by_key(|(_, status)| !status.open)?;
+    Some(ChosenConnection::known(connection, status))
+}
+
 #[cfg(test)]
 mod tests {
     use tokio::task::yield_now;
@@ -208,16 +224,19 @@ mod tests {
         let connections = connections(None, 0);
         let now = Instant::now();
         connections.add(open());
-        let idle = connections.choose_idle(now, || panic!("one is idle"));
+        let idle = connections.choose_idle_or_new(now, || panic!("one is idle"));
         hold(idle.unwrap().connection).await;
         for count in 1..MAX_CONNECTIONS {
             assert_eq!(connections.connections.lock().len(), count);
-            let connection = connections.choose_idle(now, open).unwrap().connection;
+            let connection = connections
+                .choose_idle_or_new(now, open)
+                .unwrap()
+                .connection;
             hold(connection).await;
         }
         assert!(
             connections
-                .choose_idle(now, || panic!("too many"))
+                .choose_idle_or_new(now, || panic!("too many"))
                 .is_none()
         );
     }

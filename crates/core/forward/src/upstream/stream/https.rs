@@ -198,6 +198,7 @@ impl HttpsTransport {
             result = self.query(connection, question, edns) => result?,
             Ok(response) = repeated => return Ok(response),
         };
+        // The connection has answered after all, so it is put back into use.
         if is_retired {
             *self.current.lock() = Some(connection.clone());
         }

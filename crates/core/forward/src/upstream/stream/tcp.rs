@@ -100,7 +100,7 @@ impl TcpTransport {
                 .choose(Instant::now(), || self.open(DIAL_TIMEOUT));
             (other.connection.query(&frame).await, other)
         };
-        let stall_timeout = HedgeDelay::new(round_trip, 0, false).usual;
+        let stall_timeout = HedgeDelay::new(round_trip, 0, false).within_budget;
         tokio::select! {
             biased;
             result = self.query_past_others(chosen, &frame, stall_timeout) => result,
@@ -128,7 +128,7 @@ impl TcpTransport {
             if pending.is_held_up(stall_timeout, now)
                 && let Some(other) = self
                     .connections
-                    .choose_idle(now, || self.open(DIAL_TIMEOUT))
+                    .choose_idle_or_new(now, || self.open(DIAL_TIMEOUT))
             {
                 return tokio::select! {
                     Ok(answer) = pending.answer() => Ok(answer),
