@@ -167,29 +167,31 @@ impl TableSnapshot {
         let Some(params) = self.wildcards_of(layer) else {
             return ShardEntrySlice::default();
         };
-        let may_match = |name: &&[u8]| Some(name.len()) >= params.shortest_wildcard_parent;
-        let Some(parent) = wire::parent(qname).filter(may_match) else {
+        let may_have_wildcard = |name: &&[u8]| Some(name.len()) >= params.shortest_wildcard_parent;
+        let Some(parent) = wire::parent(qname).filter(may_have_wildcard) else {
             return ShardEntrySlice::default();
         };
 
-        let entries = self.layer_entries(layer, parent);
+        let parent_entries = self.layer_entries(layer, parent);
         if params.wildcard_depth == WildcardDepth::One {
-            return entries;
+            return parent_entries;
         }
 
-        let (nearest, entries) = if entries.is_empty() {
+        let (nearest, nearest_entries) = if parent_entries.is_empty() {
             self.nearest_existing(layer, parent)
         } else {
-            (parent, entries)
+            (parent, parent_entries)
         };
-        let above = wire::ancestors(nearest).take_while(may_match);
-        std::iter::once(entries)
+        // An ancestor that is only an empty non-terminal does not block the wildcards above it.
+        let has_records_or_wildcard = |ancestor: &ShardEntrySlice<'_>| {
+            ancestor
+                .entries()
+                .any(|entry| entry.kind != ShardEntryKind::Empty)
+        };
+        let above = wire::ancestors(nearest).take_while(may_have_wildcard);
+        std::iter::once(nearest_entries)
             .chain(above.map(|name| self.layer_entries(layer, name)))
-            .find(|entries| {
-                entries
-                    .entries()
-                    .any(|entry| entry.kind != ShardEntryKind::Empty)
-            })
+            .find(has_records_or_wildcard)
             .unwrap_or_default()
     }
 
@@ -202,6 +204,7 @@ impl TableSnapshot {
         layer: TableLayerId,
         name: &'n [u8],
     ) -> (&'n [u8], ShardEntrySlice<'_>) {
+        // The offset in `name` of each ancestor, from the nearest to the farthest.
         let mut starts = [0u8; MAX_NAME / 2];
         let mut count = 0;
         for (start, above) in starts.iter_mut().zip(wire::ancestors(name)) {

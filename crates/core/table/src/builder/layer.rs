@@ -24,7 +24,7 @@ pub(super) struct TableLayerState {
     wildcards: BTreeMap<usize, usize>,
     /// The number of owners below each ancestor name. A key that is not itself an owner is an empty
     /// non-terminal (RFC 4592 §2.2.2).
-    below: HashMap<Name, u32, RandomState>,
+    owners_below: HashMap<Name, u32, RandomState>,
     /// The number of records that are stored but not served, such as standby records.
     hidden: usize,
 }
@@ -45,14 +45,14 @@ impl TableLayerState {
             names: 0,
             reverse_names: 0,
             wildcards: BTreeMap::new(),
-            below: HashMap::default(),
+            owners_below: HashMap::default(),
             hidden: 0,
         }
     }
 
-    /// Registers a new owner name. Ancestor names that begin to exist are added to `stale`, so that
-    /// their entries are rewritten.
-    pub(super) fn add_owner(&mut self, owner: &Name, stale: &mut Vec<Name>) {
+    /// Registers a new owner name. Ancestor names that begin to exist are added to
+    /// `stale_ancestors`, so that their entries are rewritten.
+    pub(super) fn add_owner(&mut self, owner: &Name, stale_ancestors: &mut Vec<Name>) {
         self.history.record_added(owner);
         self.names += 1;
         self.reverse_names += usize::from(is_reverse(owner.as_wire()));
@@ -60,19 +60,19 @@ impl TableLayerState {
             *self.wildcards.entry(length).or_default() += 1;
         }
         for above in wire::ancestors(owner.as_wire()) {
-            if let Some(count) = self.below.get_mut(above) {
+            if let Some(count) = self.owners_below.get_mut(above) {
                 *count += 1;
                 continue;
             }
             let name = Name::from_wire(above).expect("what is above a name is a name");
-            stale.push(name.clone());
-            self.below.insert(name, 1);
+            stale_ancestors.push(name.clone());
+            self.owners_below.insert(name, 1);
         }
     }
 
-    /// Unregisters an owner name. Ancestor names that may cease to exist are added to `stale`, so
-    /// that their entries are rewritten.
-    pub(super) fn remove_owner(&mut self, owner: &Name, stale: &mut Vec<Name>) {
+    /// Unregisters an owner name. Ancestor names that may cease to exist are added to
+    /// `stale_ancestors`, so that their entries are rewritten.
+    pub(super) fn remove_owner(&mut self, owner: &Name, stale_ancestors: &mut Vec<Name>) {
         self.history.record_removed(owner);
         self.names -= 1;
         self.reverse_names -= usize::from(is_reverse(owner.as_wire()));
@@ -83,23 +83,23 @@ impl TableLayerState {
             }
         }
         for above in wire::ancestors(owner.as_wire()) {
-            match self.below.get_mut(above) {
+            match self.owners_below.get_mut(above) {
                 Some(count) if *count > 1 => *count -= 1,
                 _ => {
-                    if let Some((name, _)) = self.below.remove_entry(above) {
-                        stale.push(name);
+                    if let Some((name, _)) = self.owners_below.remove_entry(above) {
+                        stale_ancestors.push(name);
                     }
                 }
             }
         }
-        if self.below.is_empty() {
-            self.below.shrink_to_fit();
+        if self.owners_below.is_empty() {
+            self.owners_below.shrink_to_fit();
         }
     }
 
     /// Returns whether any name below `name` has records in this table layer.
     pub(super) fn has_below(&self, name: &Name) -> bool {
-        self.below.contains_key(name)
+        self.owners_below.contains_key(name)
     }
 
     pub(super) fn has_wildcards(&self) -> bool {

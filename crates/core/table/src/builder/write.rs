@@ -72,7 +72,7 @@ struct TableLayerWriter<'a> {
     names: usize,
     /// The ancestor names to rewrite, because their existence or the wildcard below them may have
     /// changed.
-    stale: Vec<Name>,
+    stale_ancestors: Vec<Name>,
     change_log: ChangeLog<OwnerChange>,
 }
 
@@ -118,7 +118,7 @@ impl TableBuilder {
             changed,
             layer,
             names: self.name_counts.names,
-            stale: Vec::new(),
+            stale_ancestors: Vec::new(),
             change_log: ChangeLog::default(),
         };
         writer.sort_and_deduplicate(&mut row_refs);
@@ -131,10 +131,12 @@ impl TableBuilder {
 
         self.name_counts.names = writer.names;
         let TableLayerWriter {
-            stale, change_log, ..
+            stale_ancestors,
+            change_log,
+            ..
         } = writer;
         self.log_name_changes(id, change_log);
-        self.refresh_ancestors(id, layer, stale);
+        self.refresh_ancestors(id, layer, stale_ancestors);
     }
 
     /// Returns a reference to each new row with its owner's hash slot, in the order of the sources.
@@ -223,8 +225,13 @@ impl TableBuilder {
 
     /// Rewrites the derived entries of ancestor names: the empty non-terminal marker, and the copy
     /// of the child wildcard's RRsets.
-    fn refresh_ancestors(&mut self, id: TableLayerId, layer: &TableLayerState, stale: Vec<Name>) {
-        let mut ancestors: Vec<(NameHashSlot, Name)> = stale
+    fn refresh_ancestors(
+        &mut self,
+        id: TableLayerId,
+        layer: &TableLayerState,
+        stale_ancestors: Vec<Name>,
+    ) {
+        let mut ancestors: Vec<(NameHashSlot, Name)> = stale_ancestors
             .into_iter()
             .map(|name| (self.draft.hash_slot(name.as_wire()), name))
             .collect();
@@ -338,6 +345,7 @@ impl<'a> TableLayerWriter<'a> {
             let current = Some((row_ref.source_index, row.owner));
             let is_same_name = current == previous;
             previous = current;
+            // The rows are sorted, so those of one name and source are adjacent.
             if is_same_name || is_reverse(row.owner) {
                 continue;
             }
@@ -538,7 +546,7 @@ impl<'a> TableLayerWriter<'a> {
 
         match (before.first(), after.first()) {
             (None, Some(first)) => {
-                self.layer.add_owner(owner, &mut self.stale);
+                self.layer.add_owner(owner, &mut self.stale_ancestors);
                 self.change_log.add(OwnerChange {
                     name: owner.clone(),
                     source: first.source,
@@ -546,7 +554,7 @@ impl<'a> TableLayerWriter<'a> {
                 });
             }
             (Some(first), None) => {
-                self.layer.remove_owner(owner, &mut self.stale);
+                self.layer.remove_owner(owner, &mut self.stale_ancestors);
                 self.change_log.add(OwnerChange {
                     name: owner.clone(),
                     source: first.source,
@@ -560,7 +568,7 @@ impl<'a> TableLayerWriter<'a> {
         if owner.is_wildcard()
             && let Some(parent) = wire::parent(owner.as_wire())
         {
-            self.stale.extend(Name::from_wire(parent));
+            self.stale_ancestors.extend(Name::from_wire(parent));
         }
     }
 }
