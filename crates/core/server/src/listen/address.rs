@@ -88,7 +88,7 @@ impl ListenAddr {
     ) -> Result<ListenerSockets, BindError> {
         // `SO_REUSEPORT` would let a second server of the same user silently take half of the
         // traffic, so the first socket is bound without it.
-        let workers = match self.scheme {
+        let udp_sockets = match self.scheme {
             ServerBlockScheme::Quic => {
                 let udp = vec![self.open_udp(options, !exclusive)?];
                 return Ok(ListenerSockets {
@@ -101,14 +101,14 @@ impl ListenAddr {
             ServerBlockScheme::Dns => options.count.map_or(workers, NonZeroUsize::get),
         };
         let mut udp = Vec::new();
-        for worker in 0..workers {
+        for worker in 0..udp_sockets {
             udp.push(self.open_udp(options, worker > 0 || !exclusive)?);
             if worker == 0 && exclusive {
-                self.open(Transport::Tcp, false)?;
+                self.check_tcp_port_is_free()?;
             }
         }
-        if workers == 0 && exclusive {
-            self.open(Transport::Tcp, false)?;
+        if udp_sockets == 0 && exclusive {
+            self.check_tcp_port_is_free()?;
         }
         let tcp = vec![self.open_tcp()?];
         Ok(ListenerSockets {
@@ -116,6 +116,11 @@ impl ListenAddr {
             tcp,
             is_udp_inherited: false,
         })
+    }
+
+    /// Fails if another process listens on the TCP port, by binding it once without `SO_REUSEPORT`.
+    fn check_tcp_port_is_free(self) -> Result<(), BindError> {
+        self.open(Transport::Tcp, false).map(drop)
     }
 
     /// Opens the listening TCP socket.

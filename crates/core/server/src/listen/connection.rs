@@ -199,10 +199,10 @@ impl ClientConnection {
         let routing = routing.load();
         let snapshot = shared.table.load();
         let mut out = Vec::with_capacity(512);
-        let step = handle::handle(
+        let disposition = handle::handle(
             shared, &routing, &snapshot, &received, &mut out, &mut None, None,
         );
-        (step, out)
+        (disposition, out)
     }
 
     /// Waits for the response to a query that needs an upstream. Returns `None` if there is no

@@ -22,8 +22,12 @@ pub(crate) struct ConnectionRegistry {
     pub(crate) buffered: BufferedByteCounters,
 }
 
-/// The most recently assigned connection ID, and the open connections by ID.
-type ConnectionTable = (u64, BTreeMap<u64, ConnectionEntry>);
+/// The open connections, and the counter that gives them their IDs.
+#[derive(Default)]
+struct ConnectionTable {
+    last_id: u64,
+    by_id: BTreeMap<u64, ConnectionEntry>,
+}
 
 /// The registry's entry for an open connection.
 struct ConnectionEntry {
@@ -98,14 +102,17 @@ impl ConnectionRegistry {
         now: Instant,
     ) -> u64 {
         let mut guard = self.open.lock();
-        let (next, open) = &mut *guard;
+        let ConnectionTable {
+            last_id,
+            by_id: open,
+        } = &mut *guard;
         self.evict_if_full(open, self.limits.connections_per_client, |other| {
             other.client == client
         });
         self.evict_if_full(open, self.limits.connections, |_| true);
-        *next += 1;
+        *last_id += 1;
         open.insert(
-            *next,
+            *last_id,
             ConnectionEntry {
                 client,
                 quota: None,
@@ -115,14 +122,14 @@ impl ConnectionRegistry {
             },
         );
         self.update_gauge(open);
-        *next
+        *last_id
     }
 
     /// Records the real client of a connection, which may come from a PROXY protocol header, and
     /// evicts the longest-idle connections to meet the limits in `quota` and those per client.
     pub(crate) fn admit(&self, id: u64, client: IpAddr, quota: ConnectionQuota) {
         let mut guard = self.open.lock();
-        let open = &mut guard.1;
+        let open = &mut guard.by_id;
         let Some(own) = open.remove(&id) else {
             return;
         };
@@ -173,29 +180,30 @@ impl ConnectionRegistry {
 
     /// Records that a message was read on a connection, which resets its idle time.
     pub(crate) fn touch(&self, id: u64, now: Instant) {
-        if let Some(open) = self.open.lock().1.get_mut(&id) {
+        if let Some(open) = self.open.lock().by_id.get_mut(&id) {
             open.last_active = now;
         }
     }
 
     pub(crate) fn remove(&self, id: u64) {
         let mut guard = self.open.lock();
-        guard.1.remove(&id);
-        self.update_gauge(&guard.1);
+        guard.by_id.remove(&id);
+        self.update_gauge(&guard.by_id);
     }
 
     /// Closes the connections with the most buffered bytes of `kind` until the rest are within the
     /// limit.
     fn enforce_buffer_limit(&self, kind: ConnectionBufferKind) {
         let mut guard = self.open.lock();
-        let open = &mut guard.1;
-        let octets = |open: &ConnectionEntry| open.buffered.counter(kind).load(Ordering::Relaxed);
+        let open = &mut guard.by_id;
+        let octets_of =
+            |entry: &ConnectionEntry| entry.buffered.counter(kind).load(Ordering::Relaxed);
         // Ignore connections that are already closing: they release their buffers soon.
-        let mut buffered: usize = open.values().map(octets).sum();
+        let mut buffered: usize = open.values().map(octets_of).sum();
         while buffered > self.limit(kind)
             && let Some((&id, octets)) = open
                 .iter()
-                .map(|(id, open)| (id, octets(open)))
+                .map(|(id, entry)| (id, octets_of(entry)))
                 .max_by_key(|(_, octets)| *octets)
             && let Some(victim) = open.remove(&id)
         {

@@ -65,16 +65,20 @@ impl QueryBatchResponder {
             snapshot: &snapshot,
         };
         for messages in messages.chunks(MAX_PARSED_BATCH) {
-            let mut parsed = ParsedQueryBatch::default();
-            batch.parse_batch(messages.iter().copied(), &mut scratch.qnames, &mut parsed);
+            let mut parsed_batch = ParsedQueryBatch::default();
+            batch.parse_batch(
+                messages.iter().copied(),
+                &mut scratch.qnames,
+                &mut parsed_batch,
+            );
             let UdpWorkerBuffers {
                 qnames,
                 missed,
                 tallies,
                 ..
             } = scratch;
-            let read = parsed.queries(qnames);
-            for_each_catching_panics(messages.iter().zip(read), |(message, read)| {
+            let parsed_queries = messages.iter().zip(parsed_batch.queries(qnames));
+            for_each_catching_panics(parsed_queries, |(message, parsed)| {
                 out.clear();
                 let received = || ReceivedMessage {
                     message,
@@ -88,13 +92,13 @@ impl QueryBatchResponder {
                     is_signed: false,
                     has_awaited_client: false,
                 };
-                let fast_path = read.map_or(FastPathResult::Fallback, |read| {
-                    batch.answer(read, message.len(), client.ip(), received, tallies, out)
+                let fast_path = parsed.map_or(FastPathResult::Fallback, |parsed| {
+                    batch.answer(parsed, message.len(), client.ip(), received, tallies, out)
                 });
-                let step = handle::continue_after_fast_path(
+                let disposition = handle::continue_after_fast_path(
                     &batch, fast_path, received, out, missed, tallies,
                 );
-                if let MessageDisposition::Respond = step {
+                if let MessageDisposition::Respond = disposition {
                     respond(out);
                 }
             });

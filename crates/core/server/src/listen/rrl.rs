@@ -70,7 +70,7 @@ pub(crate) struct RateLimitTicket {
     /// The cookie for the response, if the query had one.
     cookie: Option<ResponseCookie>,
     /// Whether the cookie has an invalid length, which calls for FORMERR (RFC 7873 §5.2.2).
-    pub(crate) is_malformed: bool,
+    pub(crate) has_malformed_cookie: bool,
     max_size: usize,
 }
 
@@ -97,12 +97,15 @@ impl RateLimiter {
         // A directive does not reach into the zones of another server block.
         if !zones.is_empty() {
             for (served, directives) in blocks {
-                let own: HashSet<&Name> = directives.iter().flat_map(|it| &it.zones).collect();
-                let others = served
+                let limited_zones: HashSet<&Name> = directives
+                    .iter()
+                    .flat_map(|directive| &directive.zones)
+                    .collect();
+                let default_zones = served
                     .iter()
                     .copied()
-                    .filter(|zone| !zone.ancestors().any(|above| own.contains(&above)));
-                zones.extend(others.map(|zone| (zone.clone(), Arc::clone(&default))));
+                    .filter(|zone| !zone.ancestors().any(|above| limited_zones.contains(&above)));
+                zones.extend(default_zones.map(|zone| (zone.clone(), Arc::clone(&default))));
             }
         }
         let table_size = directives()
@@ -137,20 +140,26 @@ impl RateLimiter {
         let query = Query::read(received.message).ok();
         let query = query.as_ref();
         let limits = query
-            .and_then(|query| self.zones.iter().find(|it| query.qname.is_within(&it.0)))
+            .and_then(|query| {
+                self.zones
+                    .iter()
+                    .find(|(zone, _)| query.qname.is_within(zone))
+            })
             .map_or(&self.default, |(_, limits)| limits);
         // The options of a later EDNS version are not ours to interpret (RFC 6891 §6.1.3).
         let edns = query.and_then(|query| query.edns.filter(|edns| edns.version == 0));
-        let cookie = edns
+        let checked_cookie = edns
             .and_then(|edns| edns.options.find(cookie::OPTION))
             .map(|option| SECRET.respond(option, client, unix_time().as_secs()));
-        let is_malformed = matches!(cookie, Some(None));
-        let cookie = cookie.flatten();
+        let has_malformed_cookie = matches!(checked_cookie, Some(None));
+        let cookie = checked_cookie.flatten();
+
         let prefix = match client {
             IpAddr::V4(_) => limits.ipv4_prefix,
             IpAddr::V6(_) => limits.ipv6_prefix,
         };
         let network = IpNet::new(client, prefix).map_or_else(|_| client.into(), |it| it.trunc());
+        // A valid cookie proves that the address is not forged.
         let is_verified = cookie.is_some_and(|cookie| cookie.was_valid);
         if !is_verified
             && let Some(rate) = limits.requests
@@ -164,6 +173,7 @@ impl RateLimiter {
                 return None;
             }
         }
+
         let route = query.and_then(|query| routes.find(&received.request(query)));
         let block = route.map(|(_, block)| &**block);
         Some(RateLimitTicket {
@@ -172,7 +182,7 @@ impl RateLimiter {
             network,
             zone: route.map(|(zone, _)| zone.clone()),
             cookie,
-            is_malformed,
+            has_malformed_cookie,
             max_size: query.map_or(usize::MAX, |query| {
                 response_params(block, query, received).limit
             }),

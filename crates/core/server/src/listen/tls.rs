@@ -97,7 +97,7 @@ pub fn setup(
 ) -> Option<Located<TlsDirective>> {
     let directive = scope.once(written)?;
     let mut tls = TlsDirective::default();
-    let mut is_reported = false;
+    let mut has_reported_error = false;
     match directive.arguments.as_slice() {
         [] => {}
         [word] if word.text == "off" => {
@@ -112,7 +112,7 @@ pub fn setup(
             tls.authorities = authorities.first().map(|file| scope.path(&file.text));
         }
         [first, ..] => {
-            is_reported = true;
+            has_reported_error = true;
             scope.error_at(first, USAGE);
         }
     }
@@ -121,7 +121,7 @@ pub fn setup(
         if words.current().text == "client_ca" {
             client_ca = Some(words.current().clone());
         }
-        read_property(&mut tls, words, scope).inspect_err(|_| is_reported = true)
+        read_property(&mut tls, words, scope).inspect_err(|_| has_reported_error = true)
     });
     if let ([_, _, argument], Some(property)) = (directive.arguments.as_slice(), client_ca)
         && tls.authorities != Some(scope.path(&argument.text))
@@ -129,7 +129,7 @@ pub fn setup(
         scope.warn_replaced(argument, &property, "the 'client_ca'");
     }
     if tls.certificates.is_empty() {
-        if !is_reported {
+        if !has_reported_error {
             scope.error_at(&directive.name, USAGE);
         }
         // The configuration is rejected anyway. This placeholder keeps later checks from treating

@@ -64,10 +64,10 @@ pub fn listeners_among(
             .collect()
     };
 
-    let mut is_complete = true;
+    let mut is_every_target_resolved = true;
     for directive in bind {
         let is_resolved = |target| !resolve(std::slice::from_ref(target)).is_empty();
-        is_complete &= directive.addresses.iter().all(is_resolved);
+        is_every_target_resolved &= directive.addresses.iter().all(is_resolved);
         for address in resolve(&directive.addresses) {
             found
                 .entry(address)
@@ -82,16 +82,16 @@ pub fn listeners_among(
 
     // A wildcard address already receives for the others of its family, and leaves them no port.
     let all: Vec<_> = found.keys().filter_map(|address| address.ip).collect();
-    let is_covered = |ip: IpAddr| {
+    let is_covered_by_wildcard = |ip: IpAddr| {
         !ip.is_unspecified()
             && all
                 .iter()
                 .any(|other| other.is_unspecified() && other.is_ipv4() == ip.is_ipv4())
     };
-    found.retain(|address, _| !address.ip.is_some_and(is_covered));
+    found.retain(|address, _| !address.ip.is_some_and(is_covered_by_wildcard));
 
     match bind.first() {
-        Some(first) if found.is_empty() && is_complete => {
+        Some(first) if found.is_empty() && is_every_target_resolved => {
             Err(BindResolutionError::NoAddressLeft(bind_location(first)))
         }
         _ => Ok(found),

@@ -26,8 +26,8 @@ impl ParsedProxyHeader {
     /// Parses the start of a connection or a datagram.
     pub(crate) fn read(octets: &[u8]) -> Self {
         if !SIGNATURES.iter().any(|it| octets.starts_with(it)) {
-            let may_be = SIGNATURES.iter().any(|it| it.starts_with(octets));
-            return if may_be {
+            let is_start_of_signature = SIGNATURES.iter().any(|it| it.starts_with(octets));
+            return if is_start_of_signature {
                 Self::Incomplete
             } else {
                 Self::Absent

@@ -51,13 +51,19 @@ impl RateLimitAccounts {
         let allocate = || (0..self.size).map(|_| AtomicU64::new(0)).collect();
         let hash = usize::try_from(self.hasher.hash_one(key) >> 32).unwrap_or_default();
         let account = &self.table.get_or_init(allocate)[hash % self.size];
+
+        // An account holds the time until which its allowance is used up. Each response moves that
+        // time forward by its cost.
         let now = nanoseconds(self.age(now));
         let cost = nanoseconds(cost);
-        let allowed = now + cost.max(nanoseconds(BURST));
-        let charge = |paid: u64| (paid.max(now) + cost).min(allowed + nanoseconds(window));
-        let (Ok(before) | Err(before)) =
-            account.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |it| Some(charge(it)));
-        charge(before) <= allowed
+        let burst_end = now + cost.max(nanoseconds(BURST));
+        let debt_limit = burst_end + nanoseconds(window);
+        let charge = |used_until: u64| (used_until.max(now) + cost).min(debt_limit);
+        let (Ok(previous) | Err(previous)) =
+            account.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |used_until| {
+                Some(charge(used_until))
+            });
+        charge(previous) <= burst_end
     }
 }
 

@@ -134,12 +134,13 @@ async fn read_all(
     let mut closed = pin!(connection.close.cancelled());
     let max_queries = connection.settings.timeouts.queries;
 
-    for count in 0..max_queries.map_or(u32::MAX, NonZeroU32::get) {
+    for queries_read in 0..max_queries.map_or(u32::MAX, NonZeroU32::get) {
         let mut reading = pin!(next_message(connection, &mut frames, &permits));
         let next = tokio::select! {
             next = &mut reading => next,
             () = &mut closed => {
-                if count > 0 || !connection.listener.stop.is_cancelled() {
+                // Only a connection that a stopping listener has just accepted gets more time.
+                if queries_read > 0 || !connection.listener.stop.is_cancelled() {
                     return;
                 }
                 timeout(FIRST_QUERY_GRACE, reading).await.ok().flatten()

@@ -52,7 +52,7 @@ impl UdpWorker {
             return;
         };
 
-        let disposition = if admission.is_malformed
+        let disposition = if admission.has_malformed_cookie
             && let Ok(query) = DnsQuery::read(received.message)
         {
             self.shared.families.malformed.inc();
