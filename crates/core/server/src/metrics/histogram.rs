@@ -99,22 +99,25 @@ impl IntHistogram {
 impl Metric for IntHistogram {
     fn metric(&self) -> proto::Metric {
         let HistogramCounters { scale, counts, .. } = &*self.0;
-        let mut so_far = 0;
-        let mut below = |counter: &AtomicU64| {
-            so_far += counter.load(Ordering::Relaxed);
-            so_far
+        let mut running_total = 0;
+        let mut add_to_total = |counter: &AtomicU64| {
+            running_total += counter.load(Ordering::Relaxed);
+            running_total
         };
         let buckets = scale.bounds.iter().zip(counts).map(|(bound, counter)| {
             let mut bucket = proto::Bucket::default();
             bucket.set_upper_bound(scale.exposed(*bound));
-            bucket.set_cumulative_count(below(counter));
+            bucket.set_cumulative_count(add_to_total(counter));
             bucket
         });
         let mut histogram = proto::Histogram::default();
         histogram.set_bucket(buckets.collect());
-        let above = counts.iter().skip(scale.bounds.len());
-        histogram.set_sample_count(above.map(&mut below).last().unwrap_or_default());
+
+        // The samples above the highest bound are in no bucket, but count toward the total.
+        let overflow = counts.iter().skip(scale.bounds.len());
+        histogram.set_sample_count(overflow.map(&mut add_to_total).last().unwrap_or_default());
         histogram.set_sample_sum(scale.exposed(self.0.sum.load(Ordering::Relaxed)));
+
         let mut metric = proto::Metric::from_label(self.0.labels.clone());
         metric.set_histogram(histogram);
         metric

@@ -28,18 +28,18 @@ struct WorkerBlockMetrics {
     has_any: bool,
     /// The number of queries that were not timed individually, and are recorded with the duration
     /// of their whole UDP batch.
-    queries: u64,
+    untimed_queries: u64,
     /// The number of queries with the DO bit set.
     dnssec_ok: u64,
     /// The request counts by address family and record type.
     requests: [u64; 2 * TYPE_COUNT],
     /// A bit mask of the nonzero entries of `requests`.
-    requested: u64,
+    nonzero_requests: u64,
     /// The response code, directive and count of the latest consecutive responses that share both
     /// code and directive.
-    responses: Option<(Rcode, &'static str, u64)>,
+    latest_responses: Option<(Rcode, &'static str, u64)>,
     /// The number of UDP batches since the last one with a query for this server block.
-    idle: u32,
+    idle_batches: u32,
 }
 
 /// The number of UDP batches without a query after which a worker drops its counters for a server
@@ -71,7 +71,7 @@ pub(crate) struct QuerySample {
 impl WorkerMetrics {
     /// Records one UDP query for the server block that owns `metrics`.
     #[inline]
-    pub(crate) fn observe(&mut self, metrics: &Arc<ServerBlockMetrics>, count: QuerySample) {
+    pub(crate) fn observe(&mut self, metrics: &Arc<ServerBlockMetrics>, sample: QuerySample) {
         let index = self
             .0
             .iter()
@@ -81,7 +81,7 @@ impl WorkerMetrics {
                 self.0.len() - 1
             });
         if let Some(tally) = self.0.get_mut(index) {
-            tally.observe(count);
+            tally.observe(sample);
         }
     }
 
@@ -90,7 +90,7 @@ impl WorkerMetrics {
     pub(crate) fn flush(&mut self, duration: Duration) {
         self.0.retain_mut(|tally| {
             tally.flush(duration);
-            tally.idle < MAX_IDLE_BATCHES
+            tally.idle_batches < MAX_IDLE_BATCHES
         });
     }
 
@@ -124,43 +124,45 @@ impl WorkerBlockMetrics {
             request_size: request_size.local(),
             response_size: response_size.local(),
             has_any: false,
-            queries: 0,
+            untimed_queries: 0,
             dnssec_ok: 0,
             requests: [0; 2 * TYPE_COUNT],
-            requested: 0,
-            responses: None,
-            idle: 0,
+            nonzero_requests: 0,
+            latest_responses: None,
+            idle_batches: 0,
             metrics,
         }
     }
 
     #[inline]
-    fn observe(&mut self, count: QuerySample) {
+    fn observe(&mut self, sample: QuerySample) {
         self.has_any = true;
-        match count.duration {
+        match sample.duration {
             Some(duration) => self.duration.observe(nanoseconds(duration), 1),
-            None => self.queries += 1,
+            None => self.untimed_queries += 1,
         }
-        self.dnssec_ok += u64::from(count.dnssec_ok);
+        self.dnssec_ok += u64::from(sample.dnssec_ok);
         let index =
-            usize::from(count.v6) * TYPE_COUNT + type_index(count.qtype).min(TYPE_COUNT - 1);
+            usize::from(sample.v6) * TYPE_COUNT + type_index(sample.qtype).min(TYPE_COUNT - 1);
         self.requests[index] += 1;
-        self.requested |= 1 << index;
-        self.request_size.observe(octets(count.request), 1);
-        self.response_size.observe(octets(count.response), 1);
-        let Some(rcode) = count.rcode else {
-            self.metrics.count_dropped(count.plugin);
+        self.nonzero_requests |= 1 << index;
+        self.request_size.observe(octets(sample.request), 1);
+        self.response_size.observe(octets(sample.response), 1);
+        let Some(rcode) = sample.rcode else {
+            self.metrics.count_dropped(sample.plugin);
             return;
         };
-        match &mut self.responses {
+        match &mut self.latest_responses {
             // Comparing pointers is enough: equal strings at different addresses only cause an
             // extra flush.
-            Some((code, plugin, same)) if *code == rcode && std::ptr::eq(*plugin, count.plugin) => {
-                *same += 1;
+            Some((code, plugin, count))
+                if *code == rcode && std::ptr::eq(*plugin, sample.plugin) =>
+            {
+                *count += 1;
             }
             _ => {
                 self.flush_responses();
-                self.responses = Some((rcode, count.plugin, 1));
+                self.latest_responses = Some((rcode, sample.plugin, 1));
             }
         }
     }
@@ -168,11 +170,11 @@ impl WorkerBlockMetrics {
     /// Adds the counts to the block's shared metrics and resets them.
     fn flush(&mut self, duration: Duration) {
         if !std::mem::take(&mut self.has_any) {
-            self.idle += 1;
+            self.idle_batches += 1;
             return;
         }
-        self.idle = 0;
-        let queries = std::mem::take(&mut self.queries);
+        self.idle_batches = 0;
+        let queries = std::mem::take(&mut self.untimed_queries);
         self.duration.observe(nanoseconds(duration), queries);
         let (request_size, response_size) = self.metrics.size_histograms(Transport::Udp);
         self.duration.flush(self.metrics.duration());
@@ -183,9 +185,15 @@ impl WorkerBlockMetrics {
             self.metrics
                 .count_dnssec_ok(std::mem::take(&mut self.dnssec_ok));
         }
-        while self.requested != 0 {
-            let index = self.requested.trailing_zeros() as usize;
-            self.requested &= !(1 << index);
+        self.flush_requests();
+    }
+
+    /// Adds the request counts that are not zero to the shared metrics, and resets them.
+    #[inline]
+    fn flush_requests(&mut self) {
+        while self.nonzero_requests != 0 {
+            let index = self.nonzero_requests.trailing_zeros() as usize;
+            self.nonzero_requests &= !(1 << index);
             let v6 = index >= TYPE_COUNT;
             let rtype = index % TYPE_COUNT;
             let counter = self.metrics.request_counter(Transport::Udp, v6, rtype);
@@ -196,7 +204,7 @@ impl WorkerBlockMetrics {
     /// Adds the count of the latest consecutive responses with the same code and directive to the
     /// shared metrics.
     fn flush_responses(&mut self) {
-        if let Some((rcode, plugin, count)) = self.responses.take() {
+        if let Some((rcode, plugin, count)) = self.latest_responses.take() {
             let rcode = rcode.mnemonic().unwrap_or("other");
             self.metrics.count_responses(rcode, plugin, count);
         }
@@ -210,6 +218,7 @@ mod tests {
 
     use super::*;
     use crate::ServerMetrics;
+    use crate::pipeline::answerer::Answerer;
     use crate::pipeline::outcome::QueryOutcome;
     use crate::testing::{query, received};
 
@@ -268,7 +277,7 @@ mod tests {
         let message = query("a.test", Rtype::A);
         let read = Query::read(&message).unwrap();
         let received = received(&message, Transport::Udp);
-        let outcome = QueryOutcome::answered("", Rcode::NOERROR);
+        let outcome = QueryOutcome::new(Answerer::Nobody, Rcode::NOERROR);
         let event = outcome.event(&read, &received, &[]);
         // Both workers hold references, so that neither holds the only one.
         let mut workers = [WorkerMetrics::default(), WorkerMetrics::default()];

@@ -47,9 +47,9 @@ impl ServerMetrics {
             for metric in family.get_metric() {
                 let buckets = metric.get_histogram().get_bucket();
                 totals.times.resize(buckets.len(), (0.0, 0));
-                for (sum, bucket) in totals.times.iter_mut().zip(buckets) {
-                    sum.0 = bucket.upper_bound();
-                    sum.1 += bucket.cumulative_count();
+                for ((bound, count), bucket) in totals.times.iter_mut().zip(buckets) {
+                    *bound = bucket.upper_bound();
+                    *count += bucket.cumulative_count();
                 }
             }
         }
@@ -62,10 +62,15 @@ impl QueryTotals {
     fn add_responses(&mut self, series: &Metric) {
         let count = to_count(series.get_counter().get_value());
         let rcode = label(series, "rcode").parse::<Rcode>().ok();
-        let answerer = Answerer::in_forwarding(label(series, "plugin"));
+        let answerer = Answerer::parse_forwarding_part(label(series, "plugin"));
+
+        // A blocked query counts only as blocked, whatever its response code.
+        if answerer == Some(Answerer::Blocklist) {
+            self.blocked += count;
+            return;
+        }
 
         let sum = match (answerer, rcode) {
-            (Some(Answerer::Blocklist), _) => &mut self.blocked,
             (_, Some(Rcode::SERVFAIL)) => &mut self.failed,
             (Some(Answerer::Cache), _) => &mut self.cached,
             (Some(Answerer::Forward), _) => &mut self.upstream,
@@ -73,7 +78,7 @@ impl QueryTotals {
         };
         *sum += count;
 
-        if rcode == Some(Rcode::REFUSED) && answerer != Some(Answerer::Blocklist) {
+        if rcode == Some(Rcode::REFUSED) {
             self.refused += count;
         }
     }

@@ -32,8 +32,9 @@ impl Answerer {
         }
     }
 
-    /// Returns the part of forwarding that has this name, or `None` for any other name.
-    pub(crate) fn in_forwarding(name: &str) -> Option<Self> {
+    /// Parses the name of the resolver, the cache or the forward policy. Returns `None` for any
+    /// other name.
+    pub(crate) fn parse_forwarding_part(name: &str) -> Option<Self> {
         [Self::Forward, Self::Cache, Self::Blocklist]
             .into_iter()
             .find(|answerer| answerer.name() == name)
