@@ -141,9 +141,12 @@ impl ServerBlockComponents {
             failed_names: _,
         } = hooks;
 
-        let has_filters = !query_filters.is_empty() || !response_filters.is_empty();
-        let has_rules = has_filters || !early_stages.is_empty() || tsig.is_some();
-        !view.matches_all() || has_rules || log.is_some()
+        !view.matches_all()
+            || !query_filters.is_empty()
+            || !early_stages.is_empty()
+            || !response_filters.is_empty()
+            || tsig.is_some()
+            || log.is_some()
     }
 }
 

@@ -123,7 +123,7 @@ impl LocalRecordLayer {
         let found = snapshot.lookup_in(entries, self.layer, name, qtype);
         if let Some(scope) = &self.custom {
             let is_from_wildcard = !is_unknown(&found) && !entries.has(self.layer);
-            if is_from_wildcard && scope.is_left_by_wildcard(snapshot, self.layer, name) {
+            if is_from_wildcard && scope.overrides_wildcard(snapshot, self.layer, name) {
                 return LayerLookupResult::Unknown;
             }
         }
@@ -356,16 +356,18 @@ fn service_host_layer<'a>(
     qname: &Qname,
     qtype: Rtype,
 ) -> Option<&'a LocalRecordLayer> {
-    let mut name = qname.as_wire();
-    while let [length, b'_', ..] = name {
-        name = name.get(1 + usize::from(*length)..)?;
+    // Strip the leading labels that start with an underscore, as in `_8123._https`.
+    let mut host = qname.as_wire();
+    while let [length, b'_', ..] = host {
+        host = host.get(1 + usize::from(*length)..)?;
     }
-    if name.len() == qname.as_wire().len() {
+    let has_service_prefix = host.len() != qname.as_wire().len();
+    if !has_service_prefix {
         return None;
     }
     layers.iter().find(|layer| {
         layer.source.serves(qname, qtype)
-            && !is_unknown(&layer.find(snapshot, snapshot.find(name), name, qtype))
+            && !is_unknown(&layer.find(snapshot, snapshot.find(host), host, qtype))
     })
 }
 

@@ -131,8 +131,8 @@ impl QueryContext<'_> {
         };
 
         let Some(progress) = self.run_stages(rewrites.as_ref()) else {
-            let failure = QueryOutcome::new(Answerer::Nobody, Rcode::SERVFAIL);
-            let failure = failure.with_error(REWRITE_FAILED);
+            let failure =
+                QueryOutcome::new(Answerer::Nobody, Rcode::SERVFAIL).with_error(REWRITE_FAILED);
             return Done(refuse(query, &params, failure, self.out));
         };
 
@@ -326,8 +326,9 @@ pub(crate) fn finish_response(
     out: &mut Vec<u8>,
 ) {
     let params = response_params(Some(block), query, received);
-    let is_reshaped = !reverts.is_empty() || out.len() > params.limit;
-    let may_change = is_reshaped || may_filter_response(block, query, received, out);
+    let may_change = !reverts.is_empty()
+        || out.len() > params.limit
+        || may_filter_response(block, query, received, out);
     if may_change && outcome.rcode.is_some() {
         let ede = outcome.extended_error();
         let params = ResponseParams { ede, ..params };

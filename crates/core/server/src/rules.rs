@@ -58,15 +58,16 @@ impl RuleIndex {
         client: Option<IpAddr>,
         accepts: impl Fn(usize) -> bool,
     ) -> Option<usize> {
-        let mut best: Option<usize> = None;
+        let mut lowest: Option<usize> = None;
+        // Each list is in ascending order, so its search ends at the lowest rule found so far.
         let mut search = |rules: &RuleNumbers| {
-            let limit = best.unwrap_or(usize::MAX);
-            best = rules
+            let limit = lowest.unwrap_or(usize::MAX);
+            lowest = rules
                 .iter()
                 .copied()
                 .take_while(|rule| *rule < limit)
                 .find(|rule| accepts(*rule))
-                .or(best);
+                .or(lowest);
         };
         for zone in self.zones.enclosing(qname.as_wire()) {
             search(&zone.for_all_clients);
@@ -76,7 +77,7 @@ impl RuleIndex {
                 (Some(networks), None) => networks.values().for_each(&mut search),
             }
         }
-        best
+        lowest
     }
 }
 

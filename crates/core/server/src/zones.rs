@@ -161,8 +161,14 @@ impl QueryStage for ZoneQueryStage {
                 rcode,
                 soa: set,
                 ttl,
-                passes,
-            } if !(passes && (self.implied.is_some() || self.falls_through_from(apex, qname))) => {
+                passes: may_fall_through,
+            } => {
+                // Only the general path tries wildcards above implied names, and later stages.
+                if may_fall_through
+                    && (self.implied.is_some() || self.falls_through_from(apex, qname))
+                {
+                    return SimpleStageResult::Fallback;
+                }
                 simple::write_denial(simple, rcode, AuthorityRrset { apex, set, ttl }, out)
             }
             _ => SimpleStageResult::Fallback,
@@ -305,11 +311,12 @@ fn add_name_servers(
     if !may_have_name_servers(query.qtype) {
         return;
     }
-    let count = records.len();
+    // The NS records are optional, so they are left out rather than risk truncation.
+    let count_without_servers = records.len();
     records.extend(servers);
     let octets: usize = records.iter().map(ReplyRecord::wire_len).sum();
     if query.question.len() + octets > GUARANTEED_SPACE {
-        records.truncate(count);
+        records.truncate(count_without_servers);
     }
 }
 

@@ -131,17 +131,19 @@ fn reveals_more(section: Section, rtype: Rtype, qtype: Rtype) -> bool {
 fn cut_chain(reply: &mut DecodedReply, qname: &Name, permits: impl Fn(&Name) -> bool) {
     let mut owners = vec![qname.clone()];
     while let Some(target) = owners.last().and_then(|owner| cname_target(reply, owner)) {
-        if owners.contains(&target) {
+        let is_loop = owners.contains(&target);
+        if is_loop {
             return;
         }
         if !permits(&target) {
+            // Keep only the aliases that lead to the target, and hide whether it exists.
             reply.rcode = Rcode::NOERROR;
             reply.records.retain(|record| {
                 let is_dname = covered_type(record) == Rtype::DNAME;
-                let leads_here = |owner: &Name| {
-                    *owner == record.owner || is_dname && owner.is_within(&record.owner)
+                let applies_to = |owner: &Name| {
+                    *owner == record.owner || (is_dname && owner.is_within(&record.owner))
                 };
-                record.section == Section::Answer && owners.iter().any(leads_here)
+                record.section == Section::Answer && owners.iter().any(applies_to)
             });
             return;
         }

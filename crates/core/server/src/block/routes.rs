@@ -69,6 +69,7 @@ impl ZoneRoutes {
         };
 
         let mut found = route(self.index.first(qname, client, is_accepted)?)?;
+        // DS records belong to the parent side of a zone cut.
         while qtype == Rtype::DS
             && let Some(parent) = parent_route(found.0)
         {

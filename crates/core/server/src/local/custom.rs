@@ -62,12 +62,13 @@ impl CustomRecordScope {
     /// Returns whether a name that only a wildcard of `layer` matches is left to later stages. That is so
     /// if `forward` names a longer zone, and for the target of an alias, which would loop.
     #[inline(never)]
-    pub(super) fn is_left_by_wildcard(
+    pub(super) fn overrides_wildcard(
         &self,
         snapshot: &TableSnapshot,
         layer: TableLayerId,
         name: &[u8],
     ) -> bool {
+        // A wildcard alias that matches its own target would loop.
         if let LayerLookupResult::Answer(alias) = snapshot.lookup(layer, name, Rtype::CNAME)
             && alias
                 .target()
@@ -75,13 +76,19 @@ impl CustomRecordScope {
         {
             return true;
         }
-        self.closest_zone(name).is_some_and(|(zone, route)| {
-            let mut within = ancestors(name)
-                .skip(1)
-                .take_while(|parent| parent.len() >= zone.len());
-            route != ZoneRoute::Excepted
-                && !within.any(|parent| snapshot.has_wildcard(layer, parent))
-        })
+
+        let Some((zone, route)) = self.closest_zone(name) else {
+            return false;
+        };
+        if route == ZoneRoute::Excepted {
+            return false;
+        }
+        // A zone that `forward` names takes precedence over a wildcard above it, but not over one
+        // inside it.
+        let mut parents_in_zone = ancestors(name)
+            .skip(1)
+            .take_while(|parent| parent.len() >= zone.len());
+        !parents_in_zone.any(|parent| snapshot.has_wildcard(layer, parent))
     }
 
     /// Returns whether a name may have records in the public DNS. Any other stays in the local

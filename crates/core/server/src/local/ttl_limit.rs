@@ -107,7 +107,7 @@ impl<'a> LimitedAnswer<'a> {
         let name = self.qname.as_wire();
         let is_forwarded = matches!(self.kind, AnswerKind::Forwarded { .. });
         let is_forwarded_denial = self.kind == AnswerKind::Forwarded { is_denial: true };
-        let minds_siblings = is_forwarded_denial
+        let may_appear_next_to_local = is_forwarded_denial
             && self
                 .layers
                 .iter()
@@ -119,8 +119,9 @@ impl<'a> LimitedAnswer<'a> {
                 continue;
             };
             let was_local = history.was_local(name, |parent: &[u8]| self.has_wildcard_at(parent));
-            let is_missing = was_local && !self.is_local();
-            let may_appear = is_missing || (minds_siblings && history.is_next_to_local(name));
+            let has_disappeared = was_local && !self.is_local();
+            let may_appear =
+                has_disappeared || (may_appear_next_to_local && history.is_next_to_local(name));
             if may_appear && self.is_served_by(layer) {
                 limit = limit.min(layer.negative_ttl);
             }

@@ -114,6 +114,16 @@ pub(crate) fn may_redirect(reverts: &[Arc<dyn ResponseRewriter>]) -> bool {
     reverts.iter().any(|revert| revert.redirects())
 }
 
+/// A CNAME record whose target a rewrite rule matches.
+struct MatchedAlias {
+    /// The position of the record in the response.
+    index: usize,
+    /// The target after the rule has been applied.
+    target: Name,
+    /// The owner of the record, if the rule has left its target unchanged.
+    unchanged_owner: Option<Name>,
+}
+
 /// Rewrites the first CNAME target that a rewrite rule matches, and returns the response up to that
 /// record with the target to resolve. Returns `None` if there is none.
 ///
@@ -131,19 +141,32 @@ pub(crate) fn redirect_first_match(
         .iter_mut()
         .enumerate()
         .filter(|(_, record)| record.section == Section::Answer && record.rtype == Rtype::CNAME)
-        .find_map(|(at, record)| {
+        .find_map(|(index, record)| {
             let target = Name::from_wire(&record.rdata).ok()?;
             let new_target = rewritten_target(reverts, &target)?;
             if new_target == target {
-                return may_repeat.then(|| (at, new_target, Some(record.owner.clone())));
+                return may_repeat.then(|| MatchedAlias {
+                    index,
+                    target: new_target,
+                    unchanged_owner: Some(record.owner.clone()),
+                });
             }
             record.rdata = new_target.as_wire().to_vec();
-            Some((at, new_target, None))
+            Some(MatchedAlias {
+                index,
+                target: new_target,
+                unchanged_owner: None,
+            })
         });
-    let (last, target, unchanged_alias) = first_match?;
+    let MatchedAlias {
+        index,
+        target,
+        unchanged_owner,
+    } = first_match?;
 
-    let rest = reply.records.split_off(last + 1);
-    if let Some(alias) = unchanged_alias {
+    // The records after the alias describe its old target.
+    let rest = reply.records.split_off(index + 1);
+    if let Some(alias) = unchanged_owner {
         // The signature and the wildcard proof of an unchanged record stay valid.
         let signs_alias =
             |record: &ReplyRecord| record.owner == alias && covered_type(record) == Rtype::CNAME;

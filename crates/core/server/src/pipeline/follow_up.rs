@@ -86,11 +86,11 @@ impl QueryContext<'_> {
     fn run_follow_up(&mut self, next: RewrittenQuery) -> QueryProgress {
         let mut message = with_question(self.received.message, self.query, &next.question);
         write_flags(&mut message, next.flags);
-        let changed = QueryRewriteChain {
+        let rewrites = QueryRewriteChain {
             message,
             reverts: vec![next.revert],
         };
-        self.process(Some(changed))
+        self.process(Some(rewrites))
     }
 }
 

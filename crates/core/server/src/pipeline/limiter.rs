@@ -120,13 +120,13 @@ impl QueryLimiter {
         now: Instant,
     ) -> Result<QueryPermit, QueryLimitExceeded> {
         let hash = self.hasher.hash_one(client_key(client));
-        let client = usize::try_from(hash % CLIENT_BUCKETS as u64).unwrap_or_default();
+        let bucket = usize::try_from(hash % CLIENT_BUCKETS as u64).unwrap_or_default();
         let is_past_grace =
             |waiter: &WaitingQuery| now.saturating_duration_since(waiter.since) >= self.grace;
         let mut state = self.state.lock();
-        if state.client(client).total >= self.per_client {
+        if state.client(bucket).total >= self.per_client {
             state
-                .evict_oldest(is_past_grace, |waiter| waiter.client == client)
+                .evict_oldest(is_past_grace, |waiter| waiter.client == bucket)
                 .ok_or(QueryLimitExceeded::PerClient)?;
         }
         while state.permits.total + size > self.max_permits {
@@ -134,12 +134,12 @@ impl QueryLimiter {
                 .evict_oldest(is_past_grace, |_| true)
                 .ok_or(QueryLimitExceeded::Total)?;
         }
-        let is_protected = state.client(client).protected < self.per_client / 2
+        let is_protected = state.client(bucket).protected < self.per_client / 2
             && state.permits.protected + size <= self.max_permits / 2;
         let (sender, eviction_rx) = oneshot::channel();
         let id = state.add(WaitingQuery {
             since: now,
-            client,
+            client: bucket,
             size,
             is_protected,
             _eviction_tx: sender,

@@ -161,6 +161,7 @@ impl PendingQuery {
         original: OriginalQuery,
     ) -> Box<Self> {
         self.answerer = answerer;
+        // The response filters of the target's block run first, on the target's own response.
         if self.originals.is_empty() && !self.block.response_filters().is_empty() {
             self.originals.push(OriginalQuery {
                 block: Arc::clone(&self.block),

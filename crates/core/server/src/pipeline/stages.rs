@@ -51,7 +51,7 @@ pub(crate) struct QueryStageRunner<'a> {
     /// The rewriters that are applied to the response after it is written.
     reverts: &'a [Arc<dyn ResponseRewriter>],
     /// Whether a CNAME target has been resolved by this block, and so under its rewrite rules.
-    has_chased: Cell<bool>,
+    has_chased_in_own_block: Cell<bool>,
 }
 
 impl<'a> QueryStageRunner<'a> {
@@ -64,7 +64,7 @@ impl<'a> QueryStageRunner<'a> {
             received: context.received,
             params: response_params(Some(context.block), context.query, context.received),
             reverts: &[],
-            has_chased: Cell::new(false),
+            has_chased_in_own_block: Cell::new(false),
         }
     }
 

@@ -32,37 +32,57 @@ impl ImpliedNames {
         if zone.signer().is_some() || zone.is_presigned() {
             return None;
         }
+
         let snapshot = self.table.load();
         let is_implied = |name: &Name| {
             let entries = snapshot.find(name.as_wire());
             self.layers.iter().any(|layer| entries.exists_in(*layer))
         };
-        let existing = |name: &Name| {
+        let answer_if_has_records = |name: &Name| {
             zones
                 .answer(name, qtype, false)
                 .filter(|answer| !has_no_records(answer))
         };
-        let (wildcard, mut answer) = qname
-            .ancestors()
-            .take_while(|name| name != zone.apex())
-            .skip_while(|name| !is_implied(name))
-            .take_while(|name| existing(name).is_none())
-            .find_map(|name| {
-                let wildcard = name.parent()?.wildcard_child()?;
-                existing(&wildcard).map(|answer| (wildcard, answer))
-            })?;
-        for record in &mut answer.reply.records {
-            if record.owner == wildcard {
-                record.owner = qname.clone();
+
+        // Walk up from `qname`. The search for a wildcard starts at the first implied name, because
+        // only such a name is not allowed to block one.
+        let mut has_reached_implied_name = false;
+        for name in qname.ancestors() {
+            if name == *zone.apex() {
+                return None;
+            }
+            if !has_reached_implied_name && !is_implied(&name) {
+                continue;
+            }
+            has_reached_implied_name = true;
+
+            // A name with records blocks the wildcards above it, as usual (RFC 4592 §3.3.1).
+            if answer_if_has_records(&name).is_some() {
+                return None;
+            }
+            if let Some(wildcard) = name.parent().and_then(|parent| parent.wildcard_child())
+                && let Some(mut answer) = answer_if_has_records(&wildcard)
+            {
+                replace_owner(&mut answer, &wildcard, qname);
+                return Some(answer);
             }
         }
-        Some(answer)
+        None
     }
 }
 
 impl fmt::Debug for ImpliedNames {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("ImpliedNames").field(&self.layers).finish()
+    }
+}
+
+/// Makes `qname` the owner of the records of `wildcard` in an answer.
+fn replace_owner(answer: &mut ZoneAnswer, wildcard: &Name, qname: &Name) {
+    for record in &mut answer.reply.records {
+        if record.owner == *wildcard {
+            record.owner = qname.clone();
+        }
     }
 }
 

@@ -17,19 +17,19 @@ pub(super) fn answer(
 ) -> Option<MessageDisposition> {
     let query = Query::read_notify(received.message).ok()?;
     let (_, block) = routing.find(&received.request(&query))?;
-    let notified = block.notify_handler()?;
+    let handler = block.notify_handler()?;
     let (outcome, signing) = match signed::verify(routing, block, &query, received, out) {
         Err(outcome) => (outcome, None),
         Ok(signing) => {
             let apex = query.qname.to_name();
-            let is_accepted = notified.on_notify(&apex, received.client.ip());
+            let is_accepted = handler.on_notify(&apex, received.client.ip());
             let rcode = if is_accepted {
                 Rcode::NOERROR
             } else {
                 Rcode::REFUSED
             };
-            let frame = response_params(Some(block), &query, received);
-            writer::empty(out, &query, &frame, rcode, is_accepted);
+            let params = response_params(Some(block), &query, received);
+            writer::empty(out, &query, &params, rcode, is_accepted);
             (QueryOutcome::answered("secondary", rcode), signing)
         }
     };

@@ -25,17 +25,17 @@ pub(super) fn verify(
     let Some(tsig) = block.tsig() else {
         return Ok(None);
     };
-    let frame = response_params(Some(block), query, received);
-    let unsigned = match tsig.verify(query, received.message, frame.limit) {
+    let params = response_params(Some(block), query, received);
+    let rejection = match tsig.verify(query, received.message, params.limit) {
         Ok(signing) => return Ok(signing),
-        Err(unsigned) => unsigned,
+        Err(rejection) => rejection,
     };
-    let (rcode, reason) = match &unsigned {
+    let (rcode, reason) = match &rejection {
         TsigRejection::Missing => (Rcode::REFUSED, "the query is not signed"),
         TsigRejection::Refused(refusal) => (refusal.rcode(), refusal.reason()),
     };
-    writer::empty(out, query, &frame, rcode, false);
-    if let TsigRejection::Refused(refusal) = unsigned {
+    writer::empty(out, query, &params, rcode, false);
+    if let TsigRejection::Refused(refusal) = rejection {
         if let Some(updates) = routing.updates() {
             updates.log_bad_signature(query, received, &refusal);
         }

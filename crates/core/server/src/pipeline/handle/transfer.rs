@@ -33,16 +33,16 @@ pub(super) fn begin(
             let client = received.client.ip();
             let mut sending = OutgoingTransfer::new(transfers, query, grant, client, signing);
             sending.next(out);
-            let step = if received.transport.carries_transfers() {
+            let disposition = if received.transport.carries_transfers() {
                 MessageDisposition::Transfer(Box::new(sending))
             } else {
                 MessageDisposition::Respond
             };
-            return (QueryOutcome::answered(plugin, Rcode::NOERROR), step);
+            return (QueryOutcome::answered(plugin, Rcode::NOERROR), disposition);
         }
         Ok(TransferDecision::Denied(rcode)) => {
-            let frame = response_params(Some(block), query, received);
-            writer::empty(out, query, &frame, rcode, false);
+            let params = response_params(Some(block), query, received);
+            writer::empty(out, query, &params, rcode, false);
             QueryOutcome::answered(plugin, rcode)
         }
         Err(outcome) if outcome.rcode.is_none() => {

@@ -48,8 +48,8 @@ impl QueryStageRunner<'_> {
             return Done(outcome);
         }
         let message = Message::parse(out.clone()).ok();
-        let may_repeat =
-            !self.has_chased.get() && may_repeat_lookup(self.query.qtype, self.received.aliases);
+        let may_repeat = !self.has_chased_in_own_block.get()
+            && may_repeat_lookup(self.query.qtype, self.received.aliases);
         let chase =
             message.and_then(|message| redirect_first_match(self.reverts, &message, may_repeat));
         let Some(chase) = chase else {
@@ -131,7 +131,8 @@ impl QueryStageRunner<'_> {
             return Done(self.write_reply(answerer, &reply, None, out));
         };
 
-        self.has_chased.set(Arc::ptr_eq(&block, self.block));
+        self.has_chased_in_own_block
+            .set(Arc::ptr_eq(&block, self.block));
         let progress = pipeline::run(QueryContext {
             shared: self.shared,
             snapshot: self.snapshot,
@@ -157,6 +158,10 @@ impl QueryStageRunner<'_> {
                 }
                 Err(_) => self.write_reply(answerer, &reply, None, out),
             }),
+            // Restart the whole query once the condition is met.
+            Pending(pending) if let Some(condition) = pending.wait_condition() => {
+                Pending(self.pending_query(Answerer::Nobody).retry_after(condition))
+            }
             Pending(pending) => Pending(self.await_target(answerer, chain(reply), pending)),
         }
     }
@@ -183,10 +188,6 @@ impl QueryStageRunner<'_> {
         chain: CnameChain,
         target: Box<PendingQuery>,
     ) -> Box<PendingQuery> {
-        // Restart the whole query once the condition is met.
-        if let Some(condition) = target.wait_condition() {
-            return self.pending_query(Answerer::Nobody).retry_after(condition);
-        }
         let original = OriginalQuery {
             block: Arc::clone(self.block),
             message: self.received.message.to_vec(),
