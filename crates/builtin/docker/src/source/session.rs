@@ -309,7 +309,7 @@ impl EngineWatcher {
         error: EngineError,
         lists: &mut ContainerListScheduler,
     ) -> Result<(), EngineDisconnectReason> {
-        self.availability.note_failure();
+        self.availability.note_failure(now());
         lists.failures += 1;
         if !self.sync.is_connection_synced() || lists.failures >= MAX_LIST_FAILURES {
             return Err(EngineDisconnectReason::Lost(error));

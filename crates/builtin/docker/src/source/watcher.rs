@@ -142,12 +142,12 @@ impl EngineWatcher {
         error: &EngineError,
     ) -> Result<(), EngineDisconnectReason> {
         if self.sync.is_connection_synced() {
-            self.availability.note_silence();
+            self.availability.note_silence(now());
         } else {
-            self.availability.note_failure();
+            self.availability.note_failure(now());
         }
-        let lost = LostConnection::new(self.sync.synced_at.take());
-        self.reconnect.note_loss(lost);
+        let lost = LostConnection::new(self.sync.synced_at.take(), now());
+        self.reconnect.note_loss(lost, now());
 
         self.sink.update_gauges(false, &self.inventory);
         match lost {
@@ -166,12 +166,12 @@ impl EngineWatcher {
         error: &EngineError,
     ) -> Result<(), EngineDisconnectReason> {
         let is_timeout = matches!(error, EngineError::Timeout);
-        self.availability.note_silence();
+        self.availability.note_silence(now());
         if is_timeout || self.availability.has_failed() {
             let mut actions = self.inventory.handle_absence(now());
             self.carry_out(&mut actions).await?;
         }
-        self.availability.is_missing = !is_timeout;
+        self.availability.note_error(error);
         self.changes.send_replace(());
 
         self.sink.count_error();
@@ -191,7 +191,7 @@ impl EngineWatcher {
         match request {
             WatcherRequest::Snapshot(reply) => {
                 drop(reply.send(EngineSnapshot {
-                    is_missing: self.availability.is_missing,
+                    is_missing: self.availability.is_missing(),
                     ..self.inventory.snapshot()
                 }));
             }
@@ -212,7 +212,8 @@ impl EngineWatcher {
     ) -> Result<(), EngineDisconnectReason> {
         let socket_exists = watch.as_ref().is_some_and(|watch| watch.exists());
         let is_socket_missing = watch.is_some() && !socket_exists;
-        let delay = self.reconnect.next_delay(socket_exists);
+        let jitter = rand::random::<f64>();
+        let delay = self.reconnect.next_delay(socket_exists, now(), jitter);
 
         let new_socket = async {
             match watch {
@@ -227,12 +228,12 @@ impl EngineWatcher {
 
         // A missing or new socket shows an outage, even if no attempt falls into it.
         if is_socket_missing || has_new_socket {
-            self.availability.note_failure();
+            self.availability.note_failure(now());
         } else {
-            self.availability.note_silence();
+            self.availability.note_silence(now());
         }
         if has_new_socket {
-            self.reconnect.expect_engine_start();
+            self.reconnect.expect_engine_start(now());
         }
         Ok(())
     }

@@ -4,18 +4,19 @@ use std::time::Instant;
 
 use portolan_table::LoadState;
 
-/// The progress of the first sync of all, and of the sync on the current connection.
+/// How far the watcher has synchronized its containers with the engine, both since it started and
+/// on the current connection.
 pub(crate) struct SyncProgress {
-    /// The time at which the current connection first synced.
+    /// The time at which the current connection first synced, or `None` until it has.
     pub(crate) synced_at: Option<Instant>,
     /// Whether the containers have been synchronized with the engine at least once, on any
     /// connection.
     pub(crate) was_synced: bool,
-    /// Whether the first sync waits for inspections.
+    /// Whether the watcher's first sync has its list, and still waits for inspections.
     pub(crate) awaits_inspections: bool,
     /// The engine's version, if it reports one. It is logged when a connection has synced.
     pub(crate) engine_version: Option<String>,
-    /// The inventory's progress, as far as it has been announced.
+    /// The furthest load state that has been announced.
     announced: LoadState,
 }
 

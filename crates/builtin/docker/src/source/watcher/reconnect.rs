@@ -3,7 +3,6 @@
 use std::time::{Duration, Instant};
 
 use portolan_runtime::Backoff;
-use portolan_runtime::clock::now;
 
 const MIN_RECONNECT_DELAY: Duration = Duration::from_secs(1);
 
@@ -45,37 +44,42 @@ impl ReconnectSchedule {
         }
     }
 
-    /// Returns the time to wait before the next attempt.
-    pub(super) fn next_delay(&mut self, socket_exists: bool) -> Duration {
+    /// Returns the time to wait before the next attempt. `jitter` is a random number from 0 to 1.
+    pub(super) fn next_delay(
+        &mut self,
+        socket_exists: bool,
+        now: Instant,
+        jitter: f64,
+    ) -> Duration {
         // Quick retries are pointless without a socket file.
-        if socket_exists && self.quick_until.is_some_and(|until| now() < until) {
+        if socket_exists && self.quick_until.is_some_and(|until| now < until) {
             return QUICK_RETRY_DELAY;
         }
-        self.backoff.next(rand::random::<f64>())
+        self.backoff.next(jitter)
     }
 
     /// Shortens the delays if the connection had worked.
-    pub(super) fn note_loss(&mut self, lost: LostConnection) {
+    pub(super) fn note_loss(&mut self, lost: LostConnection, now: Instant) {
         match lost {
             LostConnection::Unsynced => {}
             LostConnection::Brief => self.backoff.reset(),
-            LostConnection::Stable => self.expect_engine_start(),
+            LostConnection::Stable => self.expect_engine_start(now),
         }
     }
 
     /// Retries quickly for a while, and then starts again from the shortest regular delay.
-    pub(super) fn expect_engine_start(&mut self) {
-        self.quick_until = Some(now() + QUICK_RETRY_WINDOW);
+    pub(super) fn expect_engine_start(&mut self, now: Instant) {
+        self.quick_until = Some(now + QUICK_RETRY_WINDOW);
         self.backoff.reset();
     }
 }
 
 impl LostConnection {
     /// Classifies a connection that has just been lost by the time of its first sync.
-    pub(super) fn new(synced_at: Option<Instant>) -> Self {
+    pub(super) fn new(synced_at: Option<Instant>, now: Instant) -> Self {
         match synced_at {
             None => Self::Unsynced,
-            Some(at) if now().saturating_duration_since(at) >= MIN_STABLE_DURATION => Self::Stable,
+            Some(at) if now.saturating_duration_since(at) >= MIN_STABLE_DURATION => Self::Stable,
             Some(_) => Self::Brief,
         }
     }
