@@ -39,7 +39,7 @@ pub(crate) struct ContainerRecords {
 
 impl ContainerRecords {
     pub(crate) fn new(request: &ParsedContainerLabels) -> Self {
-        let points = match &request.target {
+        let has_target = match &request.target {
             Some(ContainerDnsTarget::Addresses(addresses)) => !addresses.is_empty(),
             Some(
                 ContainerDnsTarget::Alias(_)
@@ -49,6 +49,12 @@ impl ContainerRecords {
             )
             | None => true,
         };
+        let has_served_names = has_target && !request.names.is_empty();
+        let has_published_names = request
+            .published
+            .iter()
+            .any(|published| !published.records.is_empty());
+
         Self {
             names: PackedNames::new(&request.names),
             explicit_count: u32::try_from(request.explicit_count).unwrap_or(u32::MAX),
@@ -58,8 +64,7 @@ impl ContainerRecords {
             check: request.check.clone().map(Box::new),
             ttl: request.ttl,
             is_publish_disabled: request.is_publish_disabled,
-            has_rows: points && !request.names.is_empty()
-                || request.published.iter().any(|it| !it.records.is_empty()),
+            has_rows: has_served_names || has_published_names,
             published: request.published.clone().map(Box::new),
         }
     }

@@ -31,26 +31,29 @@ pub(crate) fn read(
     let zones = &config.settings.allowed_zones;
     let destination = destination(request.target.as_ref(), config);
     let mut flagged = Vec::new();
-    let mut keeps = |name: &Name, verdict: Option<NameScreeningVerdict>| {
+    let mut flag_and_allow = |name: &Name, verdict: Option<NameScreeningVerdict>| {
         flagged.extend(verdict.map(|verdict| FlaggedContainerName {
             verdict,
             name: name.clone(),
         }));
         verdict.and_then(NameScreeningVerdict::refusal).is_none()
     };
-    let written = std::mem::take(&mut request.explicit_count);
+
+    // The explicit names come first, and those that pass are counted again.
+    let unscreened_explicit_count = std::mem::take(&mut request.explicit_count);
     for (index, name) in std::mem::take(&mut request.names).into_iter().enumerate() {
-        if keeps(&name, screen_name(&name, destination, zones)) {
-            request.explicit_count += usize::from(index < written);
+        if flag_and_allow(&name, screen_name(&name, destination, zones)) {
+            request.explicit_count += usize::from(index < unscreened_explicit_count);
             request.names.push(name);
         }
     }
+
     // These names are not served here, and a publisher changes only its own zones.
     if let Some(published) = &mut request.published {
         published.records.retain(|record| {
             let verdict =
                 is_outside(&record.name, zones).then_some(NameScreeningVerdict::OutsideZones);
-            keeps(&record.name, verdict)
+            flag_and_allow(&record.name, verdict)
         });
     }
     flagged.sort_unstable();

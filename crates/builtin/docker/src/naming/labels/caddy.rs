@@ -51,8 +51,10 @@ pub(super) fn hosts<'a>(
                 CaddyLabelKind::Site | CaddyLabelKind::Hosts => text,
                 CaddyLabelKind::Matcher => text.trim_start().strip_prefix("host")?,
             };
-            let is_apart = kind != CaddyLabelKind::Matcher || text.starts_with(char::is_whitespace);
-            is_apart.then(|| read(key, &fill_in(text, facts, &mut budget)))
+            // In a matcher, `host` must be a word of its own.
+            let has_hosts =
+                kind != CaddyLabelKind::Matcher || text.starts_with(char::is_whitespace);
+            has_hosts.then(|| read(key, &fill_in(text, facts, &mut budget)))
         })
         .collect()
 }
@@ -64,7 +66,8 @@ fn kind(key: &str, prefix: &str) -> Option<CaddyLabelKind> {
         Some((number, directive)) => (number, Some(directive)),
         None => (rest, None),
     };
-    let is_number = |text: &str| !text.is_empty() && text.bytes().all(|it| it.is_ascii_digit());
+    let is_number =
+        |text: &str| !text.is_empty() && text.bytes().all(|octet| octet.is_ascii_digit());
     if !number.is_empty() && !number.strip_prefix('_').is_some_and(is_number) {
         return None;
     }
@@ -72,11 +75,11 @@ fn kind(key: &str, prefix: &str) -> Option<CaddyLabelKind> {
         return Some(CaddyLabelKind::Site);
     };
     // A number before a directive only sets its order.
-    let plain = |text: &str| match text.split_once('_') {
+    let without_order = |text: &str| match text.split_once('_') {
         Some((number, rest)) if is_number(number) => rest.to_owned(),
         _ => text.to_owned(),
     };
-    let mut parts = directive.split('.').map(plain);
+    let mut parts = directive.split('.').map(without_order);
     let is_matcher = parts.next()?.starts_with('@');
     match (is_matcher, parts.next().as_deref(), parts.next()) {
         (true, None, _) => Some(CaddyLabelKind::Matcher),

@@ -30,35 +30,39 @@ pub(super) fn read(text: &str, name: &Name) -> Result<HealthCheckLabel, &'static
         .next()
         .and_then(|first| first.split_once(':'))
         .ok_or("expected a check such as tcp:5432 or http:8080/healthz")?;
-    let mut words = vec![kind, port];
+    let mut check_words = vec![kind, port];
     let mut timing = HealthCheckTiming::default();
     let mut timeout = None;
-    let time = |text, least, most| {
-        let range = Duration::from_millis(least)..=Duration::from_secs(most);
+    let duration_within = |text, min_millis, max_seconds| {
+        let range = Duration::from_millis(min_millis)..=Duration::from_secs(max_seconds);
         humantime::parse_duration(text)
             .ok()
             .filter(|time| range.contains(time))
     };
-    let count = |text: &str| {
+    let parse_count = |text: &str| {
         text.parse()
             .ok()
-            .filter(|it| (1..=100).contains(it))
+            .filter(|count| (1..=100).contains(count))
             .ok_or("rise and fall must be between 1 and 100")
     };
     for option in options {
         match option.split_once('=') {
             Some(("interval", text)) => {
-                timing.interval =
-                    time(text, 1_000, 3_600).ok_or("the interval must be between 1s and 1h")?;
+                timing.interval = duration_within(text, 1_000, 3_600)
+                    .ok_or("the interval must be between 1s and 1h")?;
             }
             Some(("timeout", text)) => {
-                timeout =
-                    Some(time(text, 100, 10).ok_or("the timeout must be between 100ms and 10s")?);
+                timeout = Some(
+                    duration_within(text, 100, 10)
+                        .ok_or("the timeout must be between 100ms and 10s")?,
+                );
             }
-            Some(("rise", text)) => timing.rise = count(text)?,
-            Some(("fall", text)) => timing.fall = count(text)?,
-            Some(("status", text)) if kind.starts_with("http") => words.extend(["status", text]),
-            None if (kind, option) == ("https", "insecure") => words.push(option),
+            Some(("rise", text)) => timing.rise = parse_count(text)?,
+            Some(("fall", text)) => timing.fall = parse_count(text)?,
+            Some(("status", text)) if kind.starts_with("http") => {
+                check_words.extend(["status", text]);
+            }
+            None if (kind, option) == ("https", "insecure") => check_words.push(option),
             _ => {
                 return Err(
                     "the options are interval=, timeout=, rise=, fall=, status= and insecure",
@@ -66,7 +70,7 @@ pub(super) fn read(text: &str, name: &Name) -> Result<HealthCheckLabel, &'static
             }
         }
     }
-    let check = HealthCheck::parse(&words, name).map_err(|error| error.remedy)?;
+    let check = HealthCheck::parse(&check_words, name).map_err(|error| error.remedy)?;
     Ok(HealthCheckLabel {
         check: Arc::new(check),
         timing: timing.with_timeout(timeout)?,

@@ -46,6 +46,21 @@ pub(crate) struct ExternalDnsName {
     pub(crate) rtype: Option<Rtype>,
 }
 
+/// An external-dns `hostname` label.
+struct HostnameLabel<'a> {
+    key: &'a str,
+    text: &'a str,
+    /// The end of the key that its related labels share, such as `-2`.
+    suffix: &'a str,
+}
+
+/// The options that all names of one `hostname` label share.
+struct RecordOptions {
+    target: Option<ContainerDnsTarget>,
+    ttl: Option<u32>,
+    rtype: Option<Rtype>,
+}
+
 /// Returns whether `portolan.publish=false` forbids publishing.
 pub(super) fn is_disabled(labels: &Labels) -> bool {
     labels
@@ -59,97 +74,146 @@ pub(super) fn read(
     max_names: usize,
     problems: &mut IgnoredLabelValues,
 ) -> Option<ContainerPublishRequest> {
-    let mut published = ContainerPublishRequest::default();
+    if is_disabled(labels) {
+        return None;
+    }
+
+    let mut request = ContainerPublishRequest::default();
     if let Some(text) = labels.get(PUBLISH_LABEL) {
         match unquoted(text).to_ascii_lowercase().as_str() {
-            "false" => return None,
-            "true" => published.includes_other_names = true,
+            "true" => request.includes_other_names = true,
             "" => problems.add(
                 PUBLISH_LABEL,
                 text,
                 "expected true, false or names of publishers",
             ),
             _ => {
-                published.includes_other_names = true;
-                let text = bounded(PUBLISH_LABEL, text, problems);
-                published.publishers = words(text).take(max_names).map(Arc::from).collect();
+                request.includes_other_names = true;
+                let list = bounded(PUBLISH_LABEL, text, problems);
+                request.publishers = words(list).take(max_names).map(Arc::from).collect();
             }
         }
     }
-    if let Some(text) = labels.get(PROXIED_LABEL) {
-        published.proxied = unquoted(text).to_ascii_lowercase().parse().ok();
-        if published.proxied.is_none() {
-            problems.add(PROXIED_LABEL, text, "expected true or false");
-        }
+    request.proxied = read_proxied(labels, problems);
+    request.records = read_external_dns_names(labels, max_names, problems);
+
+    let has_names = request.includes_other_names || !request.records.is_empty();
+    has_names.then_some(request)
+}
+
+fn read_proxied(labels: &Labels, problems: &mut IgnoredLabelValues) -> Option<bool> {
+    let text = labels.get(PROXIED_LABEL)?;
+    let is_proxied = unquoted(text).to_ascii_lowercase().parse::<bool>().ok();
+    if is_proxied.is_none() {
+        problems.add(PROXIED_LABEL, text, "expected true or false");
     }
-    // The label without a number sorts first.
-    let indexed: BTreeMap<(Option<u64>, &str), (&String, &String)> = labels
-        .iter()
-        .filter_map(|(key, text)| Some((parse_hostname_key(key)?, (key, text))))
-        .collect();
+    is_proxied
+}
+
+/// Returns up to `max_names` names from the external-dns `hostname` labels.
+fn read_external_dns_names(
+    labels: &Labels,
+    max_names: usize,
+    problems: &mut IgnoredLabelValues,
+) -> Vec<ExternalDnsName> {
+    let mut names = Vec::new();
     let mut excess = 0;
-    for ((_, suffix), (key, text)) in indexed {
-        let label = |name: &str| {
-            let key = format!("{PREFIX}{name}{suffix}");
-            labels.get_key_value(&key)
-        };
-        let Some(rtype) = read_type(label("record-type"), problems) else {
+    for label in hostname_labels(labels) {
+        let Some(options) = read_record_options(&label, labels, problems) else {
             continue;
         };
-        let target = label("target").filter(|(_, text)| !unquoted(text).is_empty());
-        let target = match target {
-            None => None,
-            Some((key, text)) => match read_target(key, text, problems) {
-                Some(
-                    target @ (ContainerDnsTarget::Addresses(_) | ContainerDnsTarget::Alias(_)),
-                ) => Some(target),
-                Some(ContainerDnsTarget::Public(_)) => {
-                    problems.add(
-                        key,
-                        text,
-                        "this target is only valid in the label portolan.target",
-                    );
-                    continue;
-                }
-                // Skip the name: the default target is unlikely to be what was meant.
-                Some(ContainerDnsTarget::Host | ContainerDnsTarget::Own(_)) | None => continue,
-            },
-        };
-        if !matches_type(rtype, target.as_ref()) {
-            let rtype = rtype.map_or_else(String::new, |rtype| rtype.to_string());
-            problems.add(
-                key,
-                text,
-                format!("the target does not match the record type {rtype}"),
-            );
-            continue;
-        }
-        let ttl = label("ttl").and_then(|(key, text)| {
-            let ttl = parse_ttl_seconds(unquoted(text));
-            if ttl.is_none() {
-                problems.add(key, text, "expected a TTL such as 300 or 5m");
-            }
-            ttl.filter(|ttl| *ttl > 0)
-        });
-        for word in words(bounded(key, text, problems)) {
+        for word in words(bounded(label.key, label.text, problems)) {
             match Name::from_host(word) {
-                Ok(_) if published.records.len() >= max_names => excess += 1,
-                Ok(name) => published.records.push(ExternalDnsName {
+                Ok(_) if names.len() >= max_names => excess += 1,
+                Ok(name) => names.push(ExternalDnsName {
                     name,
-                    target: target.clone(),
-                    ttl,
-                    rtype,
+                    target: options.target.clone(),
+                    ttl: options.ttl,
+                    rtype: options.rtype,
                 }),
-                Err(reason) => problems.add(key, word, reason),
+                Err(reason) => problems.add(label.key, word, reason),
             }
         }
     }
+
     if excess > 0 {
         let reason = format!("the container exceeds its limit of {max_names} names by {excess}");
         problems.add_many("external-dns.io/hostname", excess, reason);
     }
-    let is_empty = published.records.is_empty() && !published.includes_other_names;
-    (!is_empty).then_some(published)
+    names
+}
+
+/// Returns the `hostname` labels in the order of their numbers. The one without a number is first.
+fn hostname_labels(labels: &Labels) -> impl Iterator<Item = HostnameLabel<'_>> {
+    let by_number: BTreeMap<_, _> = labels
+        .iter()
+        .filter_map(|(key, text)| {
+            let (number, suffix) = parse_hostname_key(key)?;
+            Some(((number, suffix), HostnameLabel { key, text, suffix }))
+        })
+        .collect();
+    by_number.into_values()
+}
+
+/// Parses the labels that belong to a `hostname` label. Returns `None` if its names must be skipped
+/// because of their record type or target.
+fn read_record_options(
+    hostname: &HostnameLabel<'_>,
+    labels: &Labels,
+    problems: &mut IgnoredLabelValues,
+) -> Option<RecordOptions> {
+    let suffix = hostname.suffix;
+    let related_label = |name: &str| {
+        let key = format!("{PREFIX}{name}{suffix}");
+        labels.get_key_value(&key)
+    };
+
+    let rtype = read_type(related_label("record-type"), problems)?;
+    let target = match related_label("target") {
+        // A target that cannot be used skips the names: the default is unlikely to be what was meant.
+        Some((key, text)) if !unquoted(text).is_empty() => {
+            Some(read_fixed_target(key, text, problems)?)
+        }
+        _ => None,
+    };
+    if !matches_type(rtype, target.as_ref()) {
+        let type_name = rtype.map_or_else(String::new, |rtype| rtype.to_string());
+        let reason = format!("the target does not match the record type {type_name}");
+        problems.add(hostname.key, hostname.text, reason);
+        return None;
+    }
+
+    let ttl = related_label("ttl").and_then(|(key, text)| read_ttl(key, text, problems));
+    Some(RecordOptions { target, ttl, rtype })
+}
+
+/// Parses an external-dns `target` label. Returns `None` unless it has addresses or an alias.
+fn read_fixed_target(
+    key: &str,
+    text: &str,
+    problems: &mut IgnoredLabelValues,
+) -> Option<ContainerDnsTarget> {
+    match read_target(key, text, problems)? {
+        target @ (ContainerDnsTarget::Addresses(_) | ContainerDnsTarget::Alias(_)) => Some(target),
+        ContainerDnsTarget::Public(_) => {
+            problems.add(
+                key,
+                text,
+                "this target is only valid in the label portolan.target",
+            );
+            None
+        }
+        ContainerDnsTarget::Host | ContainerDnsTarget::Own(_) => None,
+    }
+}
+
+/// Parses an external-dns `ttl` label, in which 0 sets no TTL.
+fn read_ttl(key: &str, text: &str, problems: &mut IgnoredLabelValues) -> Option<u32> {
+    let ttl = parse_ttl_seconds(unquoted(text));
+    if ttl.is_none() {
+        problems.add(key, text, "expected a TTL such as 300 or 5m");
+    }
+    ttl.filter(|ttl| *ttl > 0)
 }
 
 /// Parses the key of an external-dns `hostname` label into its optional number and the suffix that
@@ -190,12 +254,12 @@ fn matches_type(rtype: Option<Rtype>, target: Option<&ContainerDnsTarget>) -> bo
         (None, _) | (_, None) => true,
         (Some(rtype), Some(ContainerDnsTarget::Addresses(addresses))) => {
             addresses.iter().any(|address| {
-                let own = if address.is_ipv4() {
+                let address_type = if address.is_ipv4() {
                     Rtype::A
                 } else {
                     Rtype::AAAA
                 };
-                own == rtype
+                address_type == rtype
             })
         }
         (Some(rtype), Some(_)) => rtype == Rtype::CNAME,

@@ -21,19 +21,12 @@ pub(crate) fn rules(labels: &Labels) -> Vec<(&str, &str)> {
 
 /// Returns whether `key` is a router rule such as `traefik.http.routers.R.rule`, ignoring case.
 fn is_rule(key: &str) -> bool {
+    let key = key.to_ascii_lowercase();
     let parts: Vec<&str> = key.splitn(6, '.').collect();
-    let [traefik, section, routers, router, rule] = parts.as_slice() else {
+    let ["traefik", section, "routers", router, "rule"] = parts.as_slice() else {
         return false;
     };
-    let is_known_section = SECTIONS
-        .iter()
-        .any(|known| section.eq_ignore_ascii_case(known));
-    if !is_known_section || router.is_empty() {
-        return false;
-    }
-    traefik.eq_ignore_ascii_case("traefik")
-        && routers.eq_ignore_ascii_case("routers")
-        && rule.eq_ignore_ascii_case("rule")
+    SECTIONS.contains(section) && !router.is_empty()
 }
 
 /// Returns whether a label disables Traefik for the container.

@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 
 use portolan_proto::Name;
+use portolan_targets::AddressTarget;
 use portolan_text::words;
 
 use super::misspelled::{self, TargetKeyword};
@@ -15,7 +16,7 @@ pub(crate) enum ContainerDnsTarget {
     /// Addresses of either family.
     Addresses(Vec<IpAddr>),
     /// This host's public (WAN) address, possibly together with fixed addresses.
-    Public(Vec<portolan_targets::AddressTarget>),
+    Public(Vec<AddressTarget>),
     /// Another name, served as a CNAME.
     Alias(Name),
     /// This host.
@@ -55,46 +56,59 @@ pub(super) fn read_target(
             format!("the container exceeds its limit of {MAX_TARGETS} targets by {excess}");
         problems.add_many(key, excess, reason);
     }
-    let reason = match (addresses.as_slice(), names.as_slice()) {
-        ([], []) => return None,
-        (some, _) if some.iter().any(IpAddr::is_unspecified) => {
-            "0.0.0.0 and :: are not valid targets"
-        }
-        (_, []) => return Some(ContainerDnsTarget::Addresses(addresses)),
-        _ if let Ok(mut targets) = names
-            .iter()
-            .map(|it| it.parse())
-            .collect::<Result<Vec<_>, _>>() =>
-        {
-            targets.extend(
-                addresses
-                    .into_iter()
-                    .map(portolan_targets::AddressTarget::Fixed),
-            );
-            return Some(ContainerDnsTarget::Public(targets));
-        }
-        ([], ["host"]) => return Some(ContainerDnsTarget::Host),
-        ([], ["container"]) => return Some(ContainerDnsTarget::Own(Vec::new())),
-        ([], [name]) if name.starts_with("container:") => {
+
+    if addresses.is_empty() && names.is_empty() {
+        return None;
+    }
+    target_of(addresses, &names)
+        .map_err(|reason| problems.add(key, text, reason))
+        .ok()
+}
+
+/// Returns the target that the words of a label stand for, or the reason why they are invalid.
+fn target_of(addresses: Vec<IpAddr>, names: &[&str]) -> Result<ContainerDnsTarget, String> {
+    if addresses.iter().any(IpAddr::is_unspecified) {
+        return Err("0.0.0.0 and :: are not valid targets".to_owned());
+    }
+    if names.is_empty() {
+        return Ok(ContainerDnsTarget::Addresses(addresses));
+    }
+
+    // Keywords such as `wan` are the only names that may be mixed with addresses.
+    let keywords: Result<Vec<AddressTarget>, _> = names.iter().map(|name| name.parse()).collect();
+    if let Ok(mut targets) = keywords {
+        targets.extend(addresses.into_iter().map(AddressTarget::Fixed));
+        return Ok(ContainerDnsTarget::Public(targets));
+    }
+    if !addresses.is_empty() {
+        return Err("addresses and names cannot be mixed".to_owned());
+    }
+
+    match names {
+        [name] => target_of_name(name),
+        _ => Err("only one name is allowed as a target".to_owned()),
+    }
+}
+
+/// Parses a target that is `host`, `container`, `container:NETWORK` or an alias.
+fn target_of_name(name: &str) -> Result<ContainerDnsTarget, String> {
+    match name {
+        "host" => Ok(ContainerDnsTarget::Host),
+        "container" => Ok(ContainerDnsTarget::Own(Vec::new())),
+        _ if name.starts_with("container:") => {
             let network = name.trim_start_matches("container:");
-            return Some(ContainerDnsTarget::Own(vec![network.to_owned()]));
+            Ok(ContainerDnsTarget::Own(vec![network.to_owned()]))
         }
-        ([], [name]) => match read_alias(name) {
-            Ok(alias) => return Some(ContainerDnsTarget::Alias(alias)),
-            Err(mut reason) => {
-                let word = name.split_once(':').map(|(word, _)| word);
-                if word.and_then(misspelled::closest_keyword) == Some(TargetKeyword::Container) {
+        _ => read_alias(name)
+            .map(ContainerDnsTarget::Alias)
+            .map_err(|mut reason| {
+                let prefix = name.split_once(':').map(|(prefix, _)| prefix);
+                if prefix.and_then(misspelled::closest_keyword) == Some(TargetKeyword::Container) {
                     reason.push_str(": write container:NETWORK");
                 }
-                problems.add(key, text, reason);
-                return None;
-            }
-        },
-        ([], _) => "only one name is allowed as a target",
-        _ => "addresses and names cannot be mixed",
-    };
-    problems.add(key, text, reason);
-    None
+                reason
+            }),
+    }
 }
 
 /// Parses an alias target. Rejects wildcards and words that look like a malformed address.
