@@ -154,19 +154,23 @@ impl DockerSettings {
         scope: &mut DirectiveParseContext<'_>,
         position: &SourcePosition,
     ) {
-        let mut watched = Vec::new();
+        let mut first_endpoints = Vec::new();
         for (index, set) in sets.iter_mut().enumerate() {
-            let mut written = set.clone();
+            let mut from_corefile = set.clone();
             set.apply_environment(scope, position);
             if index == 0 {
-                watched.clone_from(&set.endpoints);
+                first_endpoints.clone_from(&set.endpoints);
             } else {
-                written.endpoints.retain(|it| !watched.contains(it));
-                set.is_engine_off = written.is_engine_off || written.endpoints.is_empty();
-                set.endpoints.clone_from(&written.endpoints);
+                // The environment chooses only the engines of the first set, and none is watched twice.
+                from_corefile
+                    .endpoints
+                    .retain(|endpoint| !first_endpoints.contains(endpoint));
+                set.is_engine_off =
+                    from_corefile.is_engine_off || from_corefile.endpoints.is_empty();
+                set.endpoints.clone_from(&from_corefile.endpoints);
             }
-            if !written.is_host_detected() {
-                set.host = written.host;
+            if !from_corefile.is_host_detected() {
+                set.host = from_corefile.host;
             }
         }
     }

@@ -162,7 +162,8 @@ impl ContainerInventory {
         self.judge_changed(update, now)
     }
 
-    /// Applies the result of an inspection. A response also ends the hold that was waiting for one.
+    /// Applies the result of an inspection. If the container's hold is overdue, a response shows that the
+    /// engine is there, so the container is judged again even if its facts are unchanged.
     pub(crate) fn handle_inspect(
         &mut self,
         request: &ContainerInspectRequest,
@@ -180,7 +181,7 @@ impl ContainerInventory {
         }
 
         let actions = self.judge_changed(update, now);
-        // The first list may contain more containers.
+        // Until the first list, a network may only seem unused.
         if self.listed.contains(&WorkloadKind::Container) {
             self.unused_networks.review();
         }
@@ -260,18 +261,18 @@ impl ContainerInventory {
         host_ips: Vec<IpAddr>,
         now: Instant,
     ) -> ContainerInventoryActions {
-        let bound: BTreeSet<_> = self
+        let published_at: BTreeSet<_> = self
             .verdicts
             .values()
             .filter_map(|verdict| verdict.served.as_ref())
             .flat_map(|served| &served.location.ports)
             .flat_map(|ports| ports.addresses())
             .collect();
-        let current = self.config.second_ips.borrow().clone();
+        let second_ips = self.config.second_ips.borrow().clone();
         self.host
             .second
-            .retain(|address| bound.contains(address) && !current.contains(address));
-        self.host.second.extend(current);
+            .retain(|address| published_at.contains(address) && !second_ips.contains(address));
+        self.host.second.extend(second_ips);
         self.host.addresses = host_ips;
         self.judge_where(|_| true, now)
     }

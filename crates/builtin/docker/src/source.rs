@@ -27,9 +27,10 @@ use self::sink::DockerRecordSink;
 use self::watcher::{EngineWatcher, WatcherRequest};
 use crate::config::DockerConfig;
 use crate::engine::client::EngineClient;
-use crate::facts::ContainerInspectResult;
+use crate::facts::{ContainerFacts, ContainerInspectResult};
 use crate::naming::names::covers;
 use crate::snapshot::EngineSnapshot;
+use crate::verdict::Verdict;
 
 /// A handle to the task that keeps DNS records in sync with the containers of one engine.
 #[derive(Clone, Debug)]
@@ -47,6 +48,9 @@ pub struct DockerHandle {
     requests: mpsc::Sender<WatcherRequest>,
     tasks: Tasks,
 }
+
+/// The failure to get a response from the engine itself.
+struct EngineUnreachable;
 
 const MAX_PENDING_REQUESTS: usize = 16;
 
@@ -100,17 +104,11 @@ impl DockerHandle {
     /// names depend on them, so they are fetched if the container with the name has an address.
     pub async fn snapshot_for(&self, name: &Name) -> Option<EngineSnapshot> {
         let mut snapshot = self.snapshot().await.filter(EngineSnapshot::is_current)?;
-        let has_address = snapshot.verdicts.iter().any(|verdict| {
-            verdict
-                .records
-                .as_ref()
-                .is_some_and(|records| records.names().iter().any(|own| covers(&own, name)))
-                && verdict
-                    .facts
-                    .as_ref()
-                    .is_some_and(|facts| !facts.addresses().is_empty())
-        });
-        if has_address
+        let owner_has_address = snapshot
+            .verdicts
+            .iter()
+            .any(|verdict| has_name(verdict, name) && has_own_address(verdict));
+        if owner_has_address
             && !self.config.follows_lan_networks()
             && let Ok(client) = EngineClient::new(&self.config.endpoint, &self.tasks)
         {
@@ -127,22 +125,38 @@ impl DockerHandle {
     pub async fn snapshot_with_ports_of(&self, names: &[String]) -> Option<EngineSnapshot> {
         let mut snapshot = self.snapshot().await?;
         for name in names {
-            if !snapshot.has_all_ports || snapshot.has_ports_of(name) {
+            // Single inspections cannot complete a snapshot that may lack other ports too.
+            if !snapshot.has_all_ports {
+                break;
+            }
+            if snapshot.has_ports_of(name) {
                 continue;
             }
-            let Ok(client) = EngineClient::new(&self.config.endpoint, &self.tasks) else {
-                snapshot.has_all_ports = false;
-                break;
-            };
-            match client.inspect(name).await {
-                (ContainerInspectResult::Found(facts), _) => snapshot.inspected.push(facts),
-                (_, None) => {}
-                (_, Some(error)) if error.is_blocked() || error.is_from_engine() => {}
-                // An engine that does not respond has not denied that the container exists.
-                (_, Some(_)) => snapshot.has_all_ports = false,
+            match self.look_up_container(name).await {
+                Ok(Some(facts)) => snapshot.inspected.push(facts),
+                Ok(None) => {}
+                // The container may exist and take ports, since the engine has not denied it.
+                Err(EngineUnreachable) => snapshot.has_all_ports = false,
             }
         }
         Some(snapshot)
+    }
+
+    /// Inspects the container called `name`. Returns `None` if there is none, or if the engine will
+    /// not describe it.
+    async fn look_up_container(
+        &self,
+        name: &str,
+    ) -> Result<Option<ContainerFacts>, EngineUnreachable> {
+        let Ok(client) = EngineClient::new(&self.config.endpoint, &self.tasks) else {
+            return Err(EngineUnreachable);
+        };
+        match client.inspect(name).await {
+            (ContainerInspectResult::Found(facts), _) => Ok(Some(facts)),
+            (_, None) => Ok(None),
+            (_, Some(error)) if error.is_blocked() || error.is_from_engine() => Ok(None),
+            (_, Some(_)) => Err(EngineUnreachable),
+        }
     }
 
     /// Waits until the snapshot of one of the `engines` may have changed. Cancel safe.
@@ -166,4 +180,19 @@ impl DockerHandle {
         self.requests.send(request(sender)).await.ok()?;
         reply.await.ok()
     }
+}
+
+/// Returns whether the container asks for `name`, itself or by a wildcard.
+fn has_name(verdict: &Verdict, name: &Name) -> bool {
+    verdict
+        .records
+        .as_ref()
+        .is_some_and(|records| records.names().iter().any(|own| covers(&own, name)))
+}
+
+fn has_own_address(verdict: &Verdict) -> bool {
+    verdict
+        .facts
+        .as_ref()
+        .is_some_and(|facts| !facts.addresses().is_empty())
 }

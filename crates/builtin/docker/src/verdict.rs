@@ -201,8 +201,8 @@ impl Verdict {
         }
     }
 
-    /// Returns the time until which a container without rows is awaited. Only one that was expected
-    /// before the engine's first list is.
+    /// Returns the time until which publishers wait for a container that is expected but has no rows
+    /// yet. Such a wait can begin only before the engine's first list, and may continue after it.
     fn decide_awaited_until(&self, before: &Self, context: &VerdictContext<'_>) -> Option<Instant> {
         if self.served.is_some() {
             return None;

@@ -40,32 +40,36 @@ pub fn by_engine(
 ) -> Vec<Vec<RawDirective>> {
     let engines = engines_of(written);
     let directives = || written.iter().copied().zip(&engines);
-    let has_own = |set: &EngineSet, property: &str| {
-        directives().any(|(directive, own)| !own.is_disjoint(set) && has(directive, property))
+    let has_own_line = |set: &EngineSet, property: &str| {
+        directives().any(|(directive, named_engines)| {
+            !named_engines.is_disjoint(set) && has(directive, property)
+        })
     };
     let has_scheme = |set: &EngineSet, scheme| set.iter().any(|url| url.starts_with(scheme));
-    let is_here = |set: &EngineSet| has_scheme(set, "unix:") || set.contains(NO_ENGINE);
+    let is_on_this_host = |set: &EngineSet| has_scheme(set, "unix:") || set.contains(NO_ENGINE);
 
     let mut sets = group(&engines);
     // Directives for other hosts were added to one for this host, which names no engine.
-    let is_other_host = |set: &EngineSet| !is_here(set) && has_own(set, "host_ip");
+    let is_other_host = |set: &EngineSet| !is_on_this_host(set) && has_own_line(set, "host_ip");
     if engines.iter().any(EngineSet::is_empty) && sets.iter().all(is_other_host) {
         sets.push(EngineSet::from([DEFAULT_ENDPOINT.to_owned()]));
     }
+
+    // The set that is most likely on this host comes first.
     sets.sort_by_key(|set| {
-        let is_local = [
+        let signs_of_this_host = [
             set.contains(DEFAULT_ENDPOINT),
-            is_here(set),
-            !has_own(set, "host_ip"),
+            is_on_this_host(set),
+            !has_own_line(set, "host_ip"),
             !has_scheme(set, "ssh:"),
         ];
-        Reverse(is_local)
+        Reverse(signs_of_this_host)
     });
 
     let watches_only_other_hosts =
-        matches!(&sets[..], [only] if !only.is_empty() && !is_here(only));
+        matches!(&sets[..], [only] if !only.is_empty() && !is_on_this_host(only));
     if watches_only_other_hosts
-        && let Some((shared, _)) = directives().find(|(_, own)| own.is_empty())
+        && let Some((shared, _)) = directives().find(|(_, named_engines)| named_engines.is_empty())
     {
         let message = format!(
             "the engine of this host is not watched, because another docker-cluster names an \
@@ -82,21 +86,28 @@ pub fn by_engine(
             .properties
             .iter()
             .any(|form| form.is_single && form.name() == property);
-        is_single && has_own(set, property) && !sets.iter().all(|set| has_own(set, property))
+        is_single
+            && has_own_line(set, property)
+            && !sets.iter().all(|set| has_own_line(set, property))
     };
-    let applies = |set: &EngineSet, own: &EngineSet, property: &str| match own.is_empty() {
-        _ if !ENGINE_PROPERTIES.contains(&property) => true,
-        true => !is_overridden(set, property),
-        false => set.is_subset(own),
+    let applies = |set: &EngineSet, named_engines: &EngineSet, property: &str| {
+        if !ENGINE_PROPERTIES.contains(&property) {
+            return true;
+        }
+        // A directive that names no engine is shared by all sets.
+        if named_engines.is_empty() {
+            return !is_overridden(set, property);
+        }
+        set.is_subset(named_engines)
     };
     let directives_of = |set: &EngineSet| {
         directives()
-            .map(|(directive, own)| {
+            .map(|(directive, named_engines)| {
                 let lines = directive
                     .block
                     .iter()
                     .flatten()
-                    .filter(|line| applies(set, own, &line.name.text))
+                    .filter(|line| applies(set, named_engines, &line.name.text))
                     .filter_map(|line| restrict(line, set))
                     .collect();
                 RawDirective {
@@ -116,7 +127,7 @@ fn group(engines: &[EngineSet]) -> Vec<EngineSet> {
         let is_named_alike = |other: &String| {
             engines
                 .iter()
-                .all(|own| own.contains(url) == own.contains(other))
+                .all(|named| named.contains(url) == named.contains(other))
         };
         match sets
             .iter_mut()
@@ -134,9 +145,11 @@ fn group(engines: &[EngineSet]) -> Vec<EngineSet> {
 
 /// Returns the engines of each directive. An empty set means that the directive applies to all of them.
 fn engines_of(written: &[&RawDirective]) -> Vec<EngineSet> {
-    let mut with_engine = written.iter().filter(|it| has(it, "docker_socket"));
-    let all_have_address =
-        with_engine.clone().next().is_some() && with_engine.all(|it| has(it, "host_ip"));
+    let mut with_engine = written
+        .iter()
+        .filter(|directive| has(directive, "docker_socket"));
+    let all_have_address = with_engine.clone().next().is_some()
+        && with_engine.all(|directive| has(directive, "host_ip"));
     written
         .iter()
         .map(|directive| {

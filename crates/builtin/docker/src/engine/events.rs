@@ -74,30 +74,13 @@ fn adapt(line: Bytes) -> Result<Option<Bytes>, serde_json::Error> {
 
 /// Converts bollard's model of an event. Returns `None` if it identifies no container.
 pub(crate) fn convert(message: EventMessage) -> Option<ContainerEvent> {
+    if message.typ == Some(EventMessageTypeEnum::NETWORK) {
+        return convert_network_event(message);
+    }
+
     let actor = message.actor?;
     let id = actor.id.filter(|id| !id.is_empty())?;
-    let mut labels = actor.attributes.unwrap_or_default();
-    if message.typ == Some(EventMessageTypeEnum::NETWORK) {
-        let is_move = matches!(message.action.as_deref(), Some("connect" | "disconnect"));
-        // Docker has the driver in `type`, and Podman in `driver`.
-        let driver = labels.get("type").or_else(|| labels.get("driver"));
-        let is_new_in_lan = message.action.as_deref() == Some("create")
-            && driver.is_some_and(|driver| LanNetworks::is_driver(driver));
-        let (id, action) = match labels.remove("container").filter(|id| !id.is_empty()) {
-            Some(container) => (container, ContainerEventAction::Network),
-            // For Podman, the actor is the container instead of the network.
-            None if is_move => (id, ContainerEventAction::PodmanNetwork),
-            None if is_new_in_lan => (id, ContainerEventAction::LanNetwork),
-            None => return None,
-        };
-        return Some(ContainerEvent {
-            id: Arc::from(id),
-            action,
-            name: None,
-            labels: Labels::new(),
-            time: message.time_nano.unwrap_or_default(),
-        });
-    }
+    let labels = actor.attributes.unwrap_or_default();
     let health = labels.get(HEALTH_ATTRIBUTE).map(String::as_str);
     let action = match message.typ {
         Some(EventMessageTypeEnum::SERVICE | EventMessageTypeEnum::NODE) => {
@@ -105,7 +88,7 @@ pub(crate) fn convert(message: EventMessage) -> Option<ContainerEvent> {
         }
         _ => ContainerEventAction::parse(message.action.as_deref().unwrap_or_default(), health),
     };
-    let seconds = || {
+    let time_from_seconds = || {
         message
             .time
             .and_then(|time| time.checked_mul(1_000_000_000))
@@ -115,7 +98,36 @@ pub(crate) fn convert(message: EventMessage) -> Option<ContainerEvent> {
         action,
         name: labels.get("name").map(|name| strip_leading_slash(name)),
         labels,
-        time: message.time_nano.or_else(seconds).unwrap_or_default(),
+        time: message
+            .time_nano
+            .or_else(time_from_seconds)
+            .unwrap_or_default(),
+    })
+}
+
+/// Converts a network event. Returns `None` unless it concerns a container or a new network in the LAN.
+fn convert_network_event(message: EventMessage) -> Option<ContainerEvent> {
+    let actor = message.actor?;
+    let actor_id = actor.id.filter(|id| !id.is_empty())?;
+    let mut attributes = actor.attributes.unwrap_or_default();
+    let container_id = attributes.remove("container").filter(|id| !id.is_empty());
+    // Docker has the driver in `type`, and Podman in `driver`.
+    let driver = attributes.get("type").or_else(|| attributes.get("driver"));
+    let is_lan = driver.is_some_and(|driver| LanNetworks::is_driver(driver));
+
+    let (id, action) = match (container_id, message.action.as_deref()) {
+        (Some(container_id), _) => (container_id, ContainerEventAction::Network),
+        // For Podman, the actor is the container instead of the network.
+        (None, Some("connect" | "disconnect")) => (actor_id, ContainerEventAction::PodmanNetwork),
+        (None, Some("create")) if is_lan => (actor_id, ContainerEventAction::LanNetwork),
+        (None, _) => return None,
+    };
+    Some(ContainerEvent {
+        id: Arc::from(id),
+        action,
+        name: None,
+        labels: Labels::new(),
+        time: message.time_nano.unwrap_or_default(),
     })
 }
 

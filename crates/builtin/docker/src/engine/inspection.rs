@@ -24,7 +24,7 @@ pub(crate) fn convert(id: &str, container: ContainerInspectResponse) -> Containe
     let mode = host_config.network_mode.as_deref();
     let network_host = network_host(mode).map(str::to_owned);
     // Published ports have no effect in the host's network.
-    let configured = match mode {
+    let configured_ports = match mode {
         Some("host") => Vec::new(),
         _ => ports::from_inspection(host_config.port_bindings),
     };
@@ -59,7 +59,7 @@ pub(crate) fn convert(id: &str, container: ContainerInspectResponse) -> Containe
         labels: Some(bounded_labels(labels)),
         process: process_state(&state),
         ports,
-        bindings: Some(ports::tcp_bindings(&configured)),
+        bindings: Some(ports::tcp_bindings(&configured_ports)),
         is_paused: state.status == Some(ContainerStateStatusEnum::PAUSED),
         checked_at: state.health.as_ref().and_then(last_check_end),
         health: match state.health.map(|health| health.status) {

@@ -38,6 +38,7 @@ fn decode<T: DeserializeOwned>(mut object: Value) -> Result<T, serde_json::Error
             Err(error) => error,
         };
         ignored += 1;
+        // After too many single fields, a shortened path leaves out the whole map around the next one.
         let depth = if ignored > MAX_IGNORED_FIELDS {
             2
         } else {

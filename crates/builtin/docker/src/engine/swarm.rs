@@ -70,32 +70,35 @@ pub(crate) fn join(
     nodes: Vec<Node>,
 ) -> Result<Vec<ContainerFacts>, serde_json::Error> {
     let required = |id: Option<String>| id.ok_or_else(|| serde_json::Error::missing_field("ID"));
-    let mut found = BTreeMap::new();
+    let mut services_by_id = BTreeMap::new();
     for mut service in services {
         let id = required(service.id.take())?;
-        found.insert(id.clone(), convert(id, service));
+        services_by_id.insert(id.clone(), convert(id, service));
     }
-    let mut addresses = BTreeMap::new();
+
+    let mut live_nodes = BTreeMap::new();
     for node in nodes {
         let address = node_address(&node);
         // The tasks of a node that is down are listed as running until they are replaced.
         if node.status.and_then(|status| status.state) != Some(NodeState::DOWN) {
-            addresses.insert(required(node.id)?, address);
+            live_nodes.insert(required(node.id)?, address);
         }
     }
+
     for task in serde_json::from_slice::<Option<Vec<TaskJson>>>(tasks)?.unwrap_or_default() {
-        let Some(service) = found.get_mut(&task.service) else {
+        let Some(service) = services_by_id.get_mut(&task.service) else {
             continue;
         };
-        match addresses.get(&task.node) {
+        match live_nodes.get(&task.node) {
             Some(node) if task.status.state == "running" => add_task(service, task, *node),
+            // Its node is down or unknown.
             None if !task.node.is_empty() => {}
             // Swarm still wants this task, so it will start it or replace it.
             _ if !service.is_running() => service.process = ProcessState::Created,
             _ => {}
         }
     }
-    Ok(found.into_values().collect())
+    Ok(services_by_id.into_values().collect())
 }
 
 /// Converts a service, without its tasks.

@@ -81,14 +81,15 @@ pub(crate) fn remove_others(inspection: &[u8]) -> Result<Vec<u8>, serde_json::Er
 fn keys(text: &str) -> Result<Vec<String>, InvalidVirtualHostMap> {
     let mut keys = Vec::new();
     let mut depth = 0_usize;
-    let mut is_key = true;
+    let mut expects_key = true;
     for event in Parser::new_from_str(text) {
         let (event, _) = event.map_err(|_| InvalidVirtualHostMap)?;
         match event {
             Event::MappingStart(..) | Event::SequenceStart(..) => {
+                // The document must be a map, and its keys must not be collections.
                 let is_allowed = match depth {
                     0 => matches!(event, Event::MappingStart(..)),
-                    1 => !is_key,
+                    1 => !expects_key,
                     _ => true,
                 };
                 if !is_allowed {
@@ -98,22 +99,24 @@ fn keys(text: &str) -> Result<Vec<String>, InvalidVirtualHostMap> {
             }
             Event::MappingEnd | Event::SequenceEnd => {
                 depth = depth.saturating_sub(1);
-                is_key |= depth == 1;
+                expects_key |= depth == 1;
             }
             Event::Scalar(key, ..) => match depth {
                 0 => return Err(InvalidVirtualHostMap),
                 1 => {
-                    if is_key {
+                    if expects_key {
                         keys.push(key.into_owned());
                     }
-                    is_key = !is_key;
+                    expects_key = !expects_key;
                 }
                 _ => {}
             },
-            Event::Alias(_) if depth == 1 => is_key = !is_key,
+            Event::Alias(_) if depth == 1 => expects_key = !expects_key,
             _ => {}
         }
     }
+
+    // A map without keys can only be written as `{}`.
     if keys.is_empty() && !text.contains('{') {
         Err(InvalidVirtualHostMap)
     } else {

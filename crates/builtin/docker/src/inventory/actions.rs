@@ -153,22 +153,23 @@ impl ContainerInventory {
         &self,
         mut notices: Vec<NameChangeNotice>,
     ) -> Vec<NameChangeNotice> {
-        let mut unserved: BTreeSet<Name> = notices
+        let mut withdrawn_names: BTreeSet<Name> = notices
             .iter()
             .filter(|notice| !notice.has_started)
             .flat_map(|notice| notice.hostnames.iter())
             .collect();
-        if unserved.is_empty() {
+        if withdrawn_names.is_empty() {
             return notices;
         }
 
+        // A name that another container still has is not withdrawn.
         for (records, _) in self
             .verdicts
             .values()
             .filter_map(|verdict| verdict.own_rows())
         {
             for name in records.names().wires() {
-                unserved.remove(name);
+                withdrawn_names.remove(name);
             }
         }
 
@@ -176,7 +177,7 @@ impl ContainerInventory {
             let logged: Vec<_> = notice
                 .hostnames
                 .iter()
-                .filter(|name| notice.has_started || unserved.contains(name))
+                .filter(|name| notice.has_started || withdrawn_names.contains(name))
                 .collect();
             notice.hostnames = PackedNames::new(&logged);
             notice.hostnames.len() > 0

@@ -67,22 +67,25 @@ impl NameClashDetector {
             let Some((project, served)) = project.zip(served) else {
                 continue;
             };
-            let names = served
+            let rows_by_name = served
                 .rows
                 .derived
                 .chunk_by(|row, next| row.owner == next.owner);
-            for rows in names.filter(|rows| !matches!(rows[0].rdata, Rdata::Ptr(_))) {
-                let (projects, data) = holders.entry(&rows[0].owner).or_default();
+            for rows in rows_by_name.filter(|rows| !matches!(rows[0].rdata, Rdata::Ptr(_))) {
+                let (projects, answers) = holders.entry(&rows[0].owner).or_default();
+                // The warning names only two projects.
                 if projects.len() < 2 && !projects.contains(&project) {
                     projects.push(project);
                 }
-                data.insert(rows.iter().map(|row| &row.rdata).collect());
+                answers.insert(rows.iter().map(|row| &row.rdata).collect());
             }
         }
+
+        // A name clashes if two projects have it and its answers differ.
         self.faults = holders
             .into_iter()
-            .filter_map(|(name, (projects, data))| {
-                if data.len() <= 1 {
+            .filter_map(|(name, (projects, answers))| {
+                if answers.len() <= 1 {
                     return None;
                 }
                 let projects = <[&str; 2]>::try_from(projects).ok()?;

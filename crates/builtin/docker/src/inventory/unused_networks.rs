@@ -49,9 +49,10 @@ impl UnusedNetworks {
         };
         self.networks.retain(|network| !networks.has(network));
 
-        let has_other = !wanted.is_empty() && networks.expects_address(&[]);
-        let is_elsewhere = has_other && !wanted.iter().any(|network| networks.has(network));
-        if !is_elsewhere {
+        let could_have_address = !wanted.is_empty() && networks.expects_address(&[]);
+        let is_only_in_other_networks =
+            could_have_address && !wanted.iter().any(|network| networks.has(network));
+        if !is_only_in_other_networks {
             self.forget(id);
         } else if self.example.is_none() {
             self.example = Some((Arc::clone(id), Arc::clone(name), networks.names_for_log()));

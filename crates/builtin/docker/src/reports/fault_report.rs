@@ -46,13 +46,13 @@ impl ContainerProblemReporter {
         let describe = |fault| (fault, problems::from_fault(fault, endpoint));
         let new: Vec<_> = faults.difference(&self.raised).map(describe).collect();
         // A problem whose text stays the same is updated in place, and so is not logged again.
-        let texts: BTreeSet<_> = new
+        let new_texts: BTreeSet<_> = new
             .iter()
-            .map(|(_, it)| (&it.subject, &it.detail))
+            .map(|(_, problem)| (&problem.subject, &problem.detail))
             .collect();
-        for (_, gone) in self.raised.difference(&faults).map(describe) {
-            if !texts.contains(&(&gone.subject, &gone.detail)) {
-                self.reporter.clear(gone.kind, &gone.subject);
+        for (_, resolved) in self.raised.difference(&faults).map(describe) {
+            if !new_texts.contains(&(&resolved.subject, &resolved.detail)) {
+                self.reporter.clear(resolved.kind, &resolved.subject);
             }
         }
         for (fault, problem) in new {
@@ -60,7 +60,7 @@ impl ContainerProblemReporter {
                 if self.logged.len() >= MAX_LOGGED {
                     self.logged.clear();
                 }
-                let may_repeat = matches!(
+                let is_logged_once = matches!(
                     fault,
                     ContainerProblem::Labels {
                         kind: WorkloadKind::Container,
@@ -70,7 +70,7 @@ impl ContainerProblemReporter {
                         ..
                     } | ContainerProblem::Address { .. }
                 );
-                if !may_repeat || self.logged.insert(fault.clone()) {
+                if !is_logged_once || self.logged.insert(fault.clone()) {
                     ContainerProblemLogger {
                         endpoint,
                         problem,

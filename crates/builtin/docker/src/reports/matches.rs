@@ -21,16 +21,16 @@ impl EngineSnapshot {
     /// Returns the containers and services that have the DNS name `name`, or would have it but for
     /// a problem such as a wrong label. Without any, returns a hint where else it may be.
     pub fn find_matches(&self, name: &Name) -> Vec<ContainerNameMatch> {
-        let known = self
+        let workloads = self
             .verdicts
             .iter()
             .filter_map(|verdict| Some((verdict, verdict.facts.as_ref()?.naming_inputs()?)));
-        let mut matches: Vec<_> = known
+        let mut matches: Vec<_> = workloads
             .clone()
             .filter_map(|(verdict, inputs)| {
                 let reason = self.match_reason(verdict, inputs, name)?;
                 let networks = verdict.facts.as_ref()?.networks.as_ref();
-                let is_implicit = matches!(reason, ContainerMatchReason::Served(_))
+                let has_default_target = matches!(reason, ContainerMatchReason::Served(_))
                     && !inputs.labels.contains_key(TARGET_LABEL);
                 let unpublished = if verdict.is_alive() {
                     self.unpublished(inputs, name)
@@ -38,7 +38,9 @@ impl EngineSnapshot {
                     None
                 };
                 let lan_address = match networks {
-                    Some(networks) if is_implicit => networks.lan_address(&self.lan_networks),
+                    Some(networks) if has_default_target => {
+                        networks.lan_address(&self.lan_networks)
+                    }
                     _ => None,
                 };
                 Some(ContainerNameMatch {
@@ -52,13 +54,14 @@ impl EngineSnapshot {
 
         if matches.is_empty() {
             let has_services = self.has_services();
-            let hint = known
+            let hint = workloads
                 .filter(|(verdict, _)| {
                     verdict.kind == WorkloadKind::Container && verdict.is_alive()
                 })
                 .filter_map(|(verdict, inputs)| {
                     Some(new_match(verdict, self.hint(inputs, name, has_services)?))
                 })
+                // A container of the same name is the best hint.
                 .min_by_key(|hint| hint.reason != ContainerMatchReason::SameContainerName);
             matches.extend(hint);
         }
@@ -73,22 +76,17 @@ impl EngineSnapshot {
         name: &Name,
     ) -> Option<ContainerMatchReason> {
         let wildcard = name.parent().and_then(|parent| parent.wildcard_child());
-        let is_meant = |own: &Name| own == name || Some(own) == wildcard.as_ref();
-        if !verdict
-            .records
-            .as_ref()?
-            .names()
-            .iter()
-            .any(|own| is_meant(&own))
-        {
+        let answers_name = |own: &Name| own == name || Some(own) == wildcard.as_ref();
+        let requested_names = verdict.records.as_ref()?.names();
+        if !requested_names.iter().any(|own| answers_name(&own)) {
             return near_misses(verdict, inputs, &self.config, |_| true)
                 .into_iter()
                 .find(|miss| covers(&miss.name, name))
                 .map(|miss| miss.reason);
         }
-        let has_name = |key: &&String| {
+        let label_has_name = |key: &&String| {
             let text = inputs.labels.get(*key).map_or("", String::as_str);
-            words(text).any(|word| Name::from_host(word).is_ok_and(|own| is_meant(&own)))
+            words(text).any(|word| Name::from_host(word).is_ok_and(|own| answers_name(&own)))
         };
         Some(match verdict.reason {
             Reason::NoHostAddress => ContainerMatchReason::NoAddress,
@@ -96,7 +94,12 @@ impl EngineSnapshot {
             Reason::Unhealthy if verdict.served.is_none() => ContainerMatchReason::Unhealthy,
             Reason::Pending if verdict.served.is_none() => ContainerMatchReason::Pending,
             _ => ContainerMatchReason::Served(
-                self.config.settings.labels.iter().find(has_name).cloned(),
+                self.config
+                    .settings
+                    .labels
+                    .iter()
+                    .find(label_has_name)
+                    .cloned(),
             ),
         })
     }
@@ -129,20 +132,28 @@ impl EngineSnapshot {
 
     /// Describes the errors in external-dns labels that keep `name` from being published.
     fn unpublished(&self, inputs: ContainerNamingInputs<'_>, name: &Name) -> Option<String> {
-        inputs.labels.iter().find(|(key, text)| {
+        let is_in_hostname_label = inputs.labels.iter().any(|(key, text)| {
             key.starts_with("external-dns.io/hostname")
                 && text.len() <= MAX_SEARCHED_LEN
                 && words(text).any(|word| Name::from_host(word).is_ok_and(|own| own == *name))
-        })?;
+        });
+        if !is_in_hostname_label {
+            return None;
+        }
+
         let request = labels::read(inputs, self.config.label_options());
-        let mut records = request
+        let is_published = request
             .published
             .iter()
-            .flat_map(|published| &published.records);
+            .flat_map(|published| &published.records)
+            .any(|record| record.name == *name);
+        if is_published {
+            return None;
+        }
+
         let mut problems = request.problems.descriptions;
         problems.retain(|problem| problem.starts_with("external-dns.io/"));
-        (!records.any(|record| record.name == *name) && !problems.is_empty())
-            .then(|| problems.join("; "))
+        (!problems.is_empty()).then(|| problems.join("; "))
     }
 }
 

@@ -86,8 +86,8 @@ impl<'a> LabelReport<'a> {
 
     /// Describes the first fault in the labels that are read, or in the key of one that should be.
     pub(super) fn fault(&self) -> Option<String> {
-        let first = self.misses.first().map(|miss| &miss.reason);
-        if let Some(ContainerMatchReason::NotAllowed { why, remedy }) = first {
+        let first_miss = self.misses.first().map(|miss| &miss.reason);
+        if let Some(ContainerMatchReason::NotAllowed { why, remedy }) = first_miss {
             return Some(format!("{why}. {remedy}"));
         }
         if let Some(problem) = self
@@ -98,17 +98,16 @@ impl<'a> LabelReport<'a> {
         {
             return Some(format!("A label is invalid: {problem}."));
         }
-        match (
-            self.config
-                .settings
-                .labels
-                .iter()
-                .find(|key| self.inputs.labels.contains_key(*key)),
-            first,
-        ) {
+        let name_label = self
+            .config
+            .settings
+            .labels
+            .iter()
+            .find(|key| self.inputs.labels.contains_key(*key));
+        match (name_label, first_miss) {
             (Some(key), _) => {
-                let has_none = self.verdict.records.as_ref()?.written().next().is_none();
-                has_none.then(|| format!("Its label {key} is empty."))
+                let has_no_written_name = self.verdict.records.as_ref()?.written().next().is_none();
+                has_no_written_name.then(|| format!("Its label {key} is empty."))
             }
             (None, Some(ContainerMatchReason::WrongLabel(key, read))) => {
                 Some(format!("Its label {key} is not read, but {read} would be."))
@@ -155,26 +154,31 @@ impl<'a> LabelReport<'a> {
             !matches!(miss.reason, ContainerMatchReason::NotAllowed { .. })
                 && !screening::is_outside(&miss.name, &settings.allowed_zones)
         };
-        let name = miss
+        let suggested_name = miss
             .filter(is_allowed)
             .map(|miss| miss.name.clone())
-            .or_else(|| {
-                let zone = settings
-                    .allowed_zones
-                    .iter()
-                    .chain([zone])
-                    .find(|zone| !zone.is_root())
-                    .map_or_else(|| "home.arpa".to_owned(), Name::to_string);
-                let host = self.inputs.name.replace(['.', '_'], "-");
-                Name::from_host(&format!("{:.63}.{zone}", host.trim_matches('-'))).ok()
-            });
+            .or_else(|| self.name_after_container(zone));
         let key = match miss.map(|miss| &miss.reason) {
             Some(ContainerMatchReason::WrongLabel(_, read)) => Some(read),
             _ => settings.labels.first(),
         };
         let label = key
-            .zip(name)
+            .zip(suggested_name)
             .map(|(key, name)| format!("{key}={}", name.to_string().trim_end_matches('.')));
         MissingName { reason, label }
+    }
+
+    /// Makes up a DNS name from the container's name and the first allowed zone, or else `block_zone`.
+    fn name_after_container(&self, block_zone: &Name) -> Option<Name> {
+        let zone = self
+            .config
+            .settings
+            .allowed_zones
+            .iter()
+            .chain([block_zone])
+            .find(|zone| !zone.is_root())
+            .map_or_else(|| "home.arpa".to_owned(), Name::to_string);
+        let host = self.inputs.name.replace(['.', '_'], "-");
+        Name::from_host(&format!("{:.63}.{zone}", host.trim_matches('-'))).ok()
     }
 }

@@ -30,7 +30,7 @@ pub(super) fn near_misses(
     config: &DockerConfig,
     is_searched: impl Fn(&str) -> bool,
 ) -> Vec<NearMiss> {
-    let keys = &config.settings.labels;
+    let name_keys = &config.settings.labels;
     let mut misses = Vec::new();
     let mut add = |name: Name, reason: &ContainerMatchReason| {
         if verdict
@@ -44,6 +44,7 @@ pub(super) fn near_misses(
             });
         }
     };
+
     for flagged in verdict
         .diagnostics
         .iter()
@@ -57,35 +58,42 @@ pub(super) fn near_misses(
             );
         }
     }
-    let own_words = keys
+
+    let written_names = name_keys
         .iter()
         .filter_map(|key| inputs.labels.get(key))
         .flat_map(|text| words(text));
-    for word in own_words.filter(|word| Name::from_host(word).is_err()) {
+    for word in written_names.filter(|word| Name::from_host(word).is_err()) {
         if let Some(name) = host_of(word) {
             add(name, &ContainerMatchReason::BadName(escape_for_log(word)));
         }
     }
+
     if !labels::is_opted_out(inputs.labels) {
         add_unread(inputs, config.label_options(), &mut add);
     }
-    let mut others: Vec<_> = inputs
+
+    // The name may be in a label that is not read.
+    let mut other_labels: Vec<_> = inputs
         .labels
         .iter()
         .filter(|(_, text)| text.len() <= MAX_SEARCHED_LEN)
-        .filter(|(key, _)| !keys.contains(key) && !key.starts_with("portolan."))
+        .filter(|(key, _)| !name_keys.contains(key) && !key.starts_with("portolan."))
         .filter(|(key, _)| is_searched(key))
         .collect();
-    others.sort_unstable();
-    for (key, text) in others {
+    other_labels.sort_unstable();
+    for (key, text) in other_labels {
         let names = words(text).filter_map(|word| Name::from_host(word).ok());
-        for (name, right) in names.filter_map(|name| Some((name, closest(key, keys)?))) {
+        for (name, intended_key) in names.filter_map(|name| Some((name, closest(key, name_keys)?)))
+        {
             add(
                 name,
-                &ContainerMatchReason::WrongLabel(escape_for_log(key), right.clone()),
+                &ContainerMatchReason::WrongLabel(escape_for_log(key), intended_key.clone()),
             );
         }
     }
+
+    // The most likely explanations come first.
     misses.sort_by_key(|miss| match &miss.reason {
         ContainerMatchReason::NotAllowed { .. } | ContainerMatchReason::BadName(_) => 0,
         ContainerMatchReason::WrongLabel(key, read) if resembles(key, read) => 1,

@@ -112,8 +112,8 @@ impl EngineSnapshot {
         now: Instant,
     ) -> Vec<WorkloadSummary> {
         let is_same_zone = cache.zone.replace(zone.clone()).as_ref() == Some(zone);
-        let mut earlier = std::mem::take(&mut cache.summaries);
-        let served: BTreeMap<_, _> = self
+        let mut cached = std::mem::take(&mut cache.summaries);
+        let served_by_name: BTreeMap<_, _> = self
             .verdicts
             .iter()
             .filter(|verdict| verdict.process() != ProcessState::Created)
@@ -125,16 +125,18 @@ impl EngineSnapshot {
         self.verdicts
             .iter()
             .filter_map(|verdict| {
-                let weak = Arc::downgrade(verdict);
-                let summary = earlier
+                let identity = Arc::downgrade(verdict);
+                let summary = cached
                     .remove(&verdict.id)
-                    .filter(|(of, _)| is_same_zone && of.ptr_eq(&weak))
+                    .filter(|(summarized, _)| is_same_zone && summarized.ptr_eq(&identity))
                     .map_or_else(|| self.summarize(verdict, zone), |(_, summary)| summary);
                 cache
                     .summaries
-                    .insert(Arc::clone(&verdict.id), (weak, summary.clone()));
+                    .insert(Arc::clone(&verdict.id), (identity, summary.clone()));
                 let mut summary = summary?;
-                if let Some(replaced) = served.get(own_name(verdict)).filter(|served| {
+
+                // A replacement is hidden while the old container exists, and then listed in its place.
+                if let Some(replaced) = served_by_name.get(own_name(verdict)).filter(|served| {
                     verdict.process() == ProcessState::Created && verdict.replaces(served, now)
                 }) {
                     if replaced.facts.is_some() {
@@ -144,8 +146,9 @@ impl EngineSnapshot {
                     summary.name = replaced.name.to_string();
                 }
                 // The names of a task are usually those of its service.
-                let has_service = has_services && is_task(verdict.facts.as_ref()?.labels.as_ref()?);
-                (!has_service || summary.missing.is_none()).then_some(summary)
+                let is_task_of_service =
+                    has_services && is_task(verdict.facts.as_ref()?.labels.as_ref()?);
+                (!is_task_of_service || summary.missing.is_none()).then_some(summary)
             })
             .collect()
     }
@@ -158,15 +161,17 @@ impl EngineSnapshot {
         let records = verdict.records.as_ref()?;
         let inputs = facts.naming_inputs()?;
         let project = project(inputs.labels);
-        let is_expected = match (facts.is_alive(), verdict.requests_no_name()) {
+        let is_worth_listing = match (facts.is_alive(), verdict.requests_no_name()) {
+            // It runs without a name, which the user may have forgotten.
             (true, true) => !is_one_off(inputs.labels) && !is_infra(&inputs),
             (true, false) => true,
             (false, true) => false,
+            // It has stopped and asks for a name, so it is listed if it is likely to start again.
             (false, false) if config.settings.keeps_stopped => true,
             (false, false) if records.is_one_off() => false,
             (false, false) => records.written().next().is_some() || project.is_some(),
         };
-        if !is_expected {
+        if !is_worth_listing {
             return None;
         }
 
@@ -225,21 +230,26 @@ fn own_name(verdict: &Verdict) -> &str {
 
 /// Chooses the port for a link. With `is_direct`, the names point to the container instead of its host.
 fn web_port(ports: &[PortMapping], is_direct: bool) -> Option<WebPort> {
+    // Well-known web ports rank first, and then the lowest port that may be one.
     let rank = |port: u16| {
-        let is_possible = port >= 1024 && !NON_WEB_PORTS.contains(&port);
+        let may_be_web = port >= 1024 && !NON_WEB_PORTS.contains(&port);
         WEB_PORTS
             .iter()
             .position(|web| *web == port)
-            .or_else(|| is_possible.then_some(port.into()))
+            .or_else(|| may_be_web.then_some(port.into()))
     };
-    let (_, container, host) = ports
+    let (_, container_port, host) = ports
         .iter()
         .filter(|port| port.is_tcp() && (is_direct || !port.host.ip().is_loopback()))
         .filter_map(|port| Some((rank(port.container)?, port.container, port.host)))
         .min()?;
     Some(WebPort {
-        number: if is_direct { container } else { host.port() },
-        is_https: HTTPS_PORTS.contains(&container),
+        number: if is_direct {
+            container_port
+        } else {
+            host.port()
+        },
+        is_https: HTTPS_PORTS.contains(&container_port),
         address: Some(host.ip()).filter(|address| !is_direct && !address.is_unspecified()),
     })
 }

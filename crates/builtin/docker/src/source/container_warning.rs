@@ -26,7 +26,7 @@ pub async fn warn_of_container_address(
             .snapshot()
             .await
             .and_then(|snapshot| snapshot.addresses());
-        let mut wrong = Vec::new();
+        let mut raised_subjects = Vec::new();
         for (address, container) in owners.unwrap_or_default() {
             // Other hosts do reach a container at its address in a macvlan network.
             if !addresses.contains(&address) || !is_veth(address) {
@@ -34,7 +34,7 @@ pub async fn warn_of_container_address(
             }
             let container = &*container;
             let problem = problems::container_address(PLUGIN, address);
-            wrong.push(problem.subject.clone());
+            raised_subjects.push(problem.subject.clone());
             report.raise(problem, |problem, hint| {
                 tracing::warn!(
                     plugin = PLUGIN, %address, container, problem, hint,
@@ -44,7 +44,7 @@ pub async fn warn_of_container_address(
             });
         }
         report.retain(problems::WRONG_HOST_ADDRESS, |subject| {
-            wrong.iter().any(|it| it == subject)
+            raised_subjects.iter().any(|raised| raised == subject)
         });
         if report.during(found.changed()).await.is_err() {
             return;

@@ -96,12 +96,15 @@ impl NameStore {
                 .recall_earlier_names(layer, EarlierNames::Known(names))
                 .await;
         }
-        if !is_complete && let Some(rest) = uptime().and_then(|time| BOOT_TIME.checked_sub(time)) {
+        // Soon after a boot, containers whose names were not stored may still be about to start.
+        if !is_complete
+            && let Some(rest_of_boot) = uptime().and_then(|time| BOOT_TIME.checked_sub(time))
+        {
             builder
                 .recall_earlier_names(layer, EarlierNames::Unknown)
                 .await;
             tasks.spawn(async move {
-                sleep(rest).await;
+                sleep(rest_of_boot).await;
                 builder
                     .recall_earlier_names(layer, EarlierNames::Known(Vec::new()))
                     .await;
@@ -110,14 +113,16 @@ impl NameStore {
         let block = self.block.borrow().clone();
         for engine in &self.engines {
             let url = &engine.config.member;
-            let Some(stored) = stored.take_engine(&block, url, &self.node, time_of_day()) else {
+            let Some(stored_engine) = stored.take_engine(&block, url, &self.node, time_of_day())
+            else {
                 continue;
             };
+            // After a reload, the engine inherits rows that are newer than the stored ones.
             if self.is_reloaded {
-                let is_whole = stored.is_whole_for(&engine.config);
+                let is_whole = stored_engine.is_whole_for(&engine.config);
                 engine.knows_earlier_names.send_replace(is_whole);
             } else {
-                restore_engine(engine.clone(), stored, deadline, tasks).await;
+                restore_engine(engine.clone(), stored_engine, deadline, tasks).await;
             }
         }
     }

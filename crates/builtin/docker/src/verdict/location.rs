@@ -78,18 +78,19 @@ impl Location {
         let records = verdict.records.as_ref()?;
         let facts = verdict.facts.as_deref();
         let running = facts.filter(|facts| facts.is_running());
-        let wanted = records.own_networks(config);
+        let wanted_networks = records.own_networks(config);
         let service = facts.and_then(|facts| facts.service.as_deref());
         let follows_nodes =
             service.is_some_and(|service| service.is_bound_to_nodes) && records.may_follow_nodes();
-        let needs_own = wanted.is_some() || follows_nodes;
+        let needs_own_addresses = wanted_networks.is_some() || follows_nodes;
 
         let mut location = last.cloned().unwrap_or_default();
         location.is_stale = !location.own_addresses().is_empty();
 
         if let Some(facts) = running {
             if let Some(service) = service {
-                let own = needs_own.then(|| service_addresses(service, wanted, follows_nodes));
+                let own = needs_own_addresses
+                    .then(|| service_addresses(service, wanted_networks, follows_nodes));
                 return Some(Self {
                     own,
                     ..Self::default()
@@ -101,7 +102,7 @@ impl Location {
                     .then(|| current_ports(networks, location.ports, host, config));
                 return Some(Self {
                     ports,
-                    ..Self::in_networks(facts, networks, wanted, records)
+                    ..Self::in_networks(facts, networks, wanted_networks, records)
                 });
             }
         }
@@ -109,7 +110,7 @@ impl Location {
         // The last location stays, provided that it has all that the names depend on.
         let needs_ports =
             running.is_some() && records.follows_ports(config) && host.depends_on_ports(config);
-        if needs_own && location.own.is_none() {
+        if needs_own_addresses && location.own.is_none() {
             return None;
         }
         if needs_ports && location.ports.is_none() {
@@ -118,19 +119,19 @@ impl Location {
         Some(location)
     }
 
-    /// Returns the location of a running container in the `wanted` networks, without its ports.
+    /// Returns the location of a running container in `wanted_networks`, without its ports.
     fn in_networks(
         facts: &ContainerFacts,
         networks: &ContainerNetworks,
-        wanted: Option<&[String]>,
+        wanted_networks: Option<&[String]>,
         records: &ContainerRecords,
     ) -> Self {
-        let Some(wanted) = wanted else {
+        let Some(wanted_networks) = wanted_networks else {
             return Self::default();
         };
-        let own = networks.addresses(wanted);
+        let own = networks.addresses(wanted_networks);
         let fault = if own.is_empty() {
-            address_fault(facts, networks, wanted, records)
+            address_fault(facts, networks, wanted_networks, records)
         } else {
             None
         };
@@ -163,12 +164,12 @@ impl HostState {
 
     /// Decides the effect of a container's ports.
     pub(crate) fn placement(&self, location: &Location) -> Placement {
-        let is_usual =
+        let covers_default_address =
             |address: &IpAddr| address.is_unspecified() || self.addresses.contains(address);
         match &location.ports {
             Some(PublishedPorts::Own(addresses)) => Placement::Own(addresses.to_vec()),
             Some(PublishedPorts::None) => Placement::Unpublished,
-            Some(PublishedPorts::At(bound)) if !bound.iter().any(is_usual) => {
+            Some(PublishedPorts::At(bound)) if !bound.iter().any(covers_default_address) => {
                 // Ports at a loopback or bridge address are meant for a proxy on this host.
                 let second: Vec<_> = bound
                     .iter()
@@ -224,11 +225,11 @@ fn current_ports(
     }
 }
 
-/// Returns why a container has no address in the `wanted` networks, if it should have one.
+/// Returns why a container has no address in `wanted_networks`, if it should have one.
 fn address_fault(
     facts: &ContainerFacts,
     networks: &ContainerNetworks,
-    wanted: &[String],
+    wanted_networks: &[String],
     records: &ContainerRecords,
 ) -> Option<ContainerAddressProblem> {
     let shared = facts
@@ -241,21 +242,21 @@ fn address_fault(
         Some(network) if !networks.has(network) => Some(ContainerAddressProblem::NotInNetwork(
             labels::missing_network_problem(network, networks),
         )),
-        _ if !networks.expects_address(wanted) => None,
+        _ if !networks.expects_address(wanted_networks) => None,
         _ => shared.or(Some(ContainerAddressProblem::Unknown)),
     }
 }
 
-/// Returns the addresses of the service's tasks in the `wanted` networks. A task without one contributes
+/// Returns the addresses of the service's tasks in `wanted_networks`. A task without one contributes
 /// its node's address if `follows_nodes` is set.
 fn service_addresses(
     service: &ServiceFacts,
-    wanted: Option<&[String]>,
+    wanted_networks: Option<&[String]>,
     follows_nodes: bool,
 ) -> Vec<IpAddr> {
     let mut addresses = BTreeSet::new();
     for (node, networks) in &service.tasks {
-        let own = wanted
+        let own = wanted_networks
             .map(|wanted| networks.addresses(wanted))
             .unwrap_or_default();
         if follows_nodes && own.is_empty() {

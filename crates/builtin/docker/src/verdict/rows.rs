@@ -38,7 +38,8 @@ pub(crate) enum RowKind {
 struct Targets<'a> {
     records: &'a ContainerRecords,
     host: &'a HostState,
-    usual: &'a [IpAddr],
+    /// The addresses of the names that the placement does not move.
+    default_addresses: &'a [IpAddr],
     placement: Placement,
 }
 
@@ -52,35 +53,34 @@ impl WorkloadRows {
     ) -> Self {
         let config = context.config;
         let host = context.host;
-        let own = Some(location.own()).filter(|own| !own.is_empty());
-        let public = records.public(config);
-        let all = records.with_derived(former_names.iter().map(|(name, _)| name.clone()));
+        let public_addresses = records.public(config);
+        let default_addresses: &[IpAddr] = match &public_addresses {
+            Some(public_addresses) => public_addresses,
+            None if location.own().is_empty() => &host.addresses,
+            None => location.own(),
+        };
+
+        // The table keeps the former names for a while, but publishers get only the current ones.
+        let table_records = records.with_derived(former_names.iter().map(|(name, _)| name.clone()));
         let targets = Targets {
-            records: &all,
+            records: &table_records,
             host,
-            usual: public.as_deref().or(own).unwrap_or(&host.addresses),
+            default_addresses,
             placement: host.placement(location),
         };
-
         let mut rows = Self {
-            explicit: targets.place(|addresses| all.rows(config, addresses), served_name),
-            derived: targets.place(|addresses| all.derived_rows(config, addresses), served_name),
-            desired: Vec::new(),
+            explicit: targets.build_records(
+                |addresses| table_records.rows(config, addresses),
+                served_name,
+            ),
+            derived: targets.build_records(
+                |addresses| table_records.derived_rows(config, addresses),
+                served_name,
+            ),
+            desired: targets.build_desired_records(records, config),
         };
 
-        if config.desired.is_some() {
-            rows.desired = targets.place(
-                |addresses| records.desired_records(config, addresses),
-                |record| &record.name,
-            );
-            if records.is_wan(config) {
-                let data = records.data(targets.usual);
-                for record in rows.desired.iter_mut().filter(|record| record.data == data) {
-                    record.mark_other_family_unknown();
-                }
-            }
-        }
-
+        // The host's addresses then resolve back to its own name, and not to a container.
         if config.is_host_named {
             rows.remove_reverse_names_of(&host.addresses);
         }
@@ -144,7 +144,10 @@ impl Verdict {
             } else {
                 row.clone()
             };
-            served.mark.into_iter().fold(row, RecordRow::held)
+            match served.mark {
+                Some(reason) => row.held(reason),
+                None => row,
+            }
         };
         let layers = [
             (RowKind::Explicit, Some(config.layer), &served.rows.explicit),
@@ -173,30 +176,70 @@ impl Verdict {
 }
 
 impl Targets<'_> {
-    /// Builds records for the usual addresses, and applies the placement to those whose `name` no
-    /// reverse proxy serves.
-    fn place<T>(&self, build: impl Fn(&[IpAddr]) -> Vec<T>, name: fn(&T) -> &Name) -> Vec<T> {
-        let is_proxied = |record: &T| self.records.is_proxied(name(record));
-        let mut usual = build(self.usual);
-        let addresses = match &self.placement {
-            Placement::Usual => return usual,
-            Placement::Unpublished => {
-                let is_claimed =
-                    |name: &Name| self.host.claims.values().any(|names| names.contains(name));
-                usual.retain(|record| !is_claimed(name(record)) || is_proxied(record));
-                return usual;
-            }
-            Placement::At(addresses) | Placement::Own(addresses) => addresses.clone(),
-            Placement::Ipv4Only => self.usual.iter().copied().filter(IpAddr::is_ipv4).collect(),
-        };
+    /// Builds the records for publishers, if there are any publishers.
+    fn build_desired_records(
+        &self,
+        records: &ContainerRecords,
+        config: &DockerConfig,
+    ) -> Vec<DesiredRecord> {
+        if config.desired.is_none() {
+            return Vec::new();
+        }
+        let mut desired = self.build_records(
+            |addresses| records.desired_records(config, addresses),
+            |record| &record.name,
+        );
 
-        let is_moved = |record: &T| self.is_moved(name(record));
-        usual.retain(|record| !is_moved(record));
-        usual.extend(build(&addresses).into_iter().filter(is_moved));
-        usual
+        // `wan` stands for both address families, of which only one may be known so far.
+        if records.is_wan(config) {
+            let wan_data = records.data(self.default_addresses);
+            for record in desired.iter_mut().filter(|record| record.data == wan_data) {
+                record.mark_other_family_unknown();
+            }
+        }
+        desired
     }
 
-    /// Returns whether the placement takes `name` away from the usual addresses.
+    /// Builds records for the default addresses, and applies the placement to those whose name no
+    /// reverse proxy serves.
+    fn build_records<T>(
+        &self,
+        build_for: impl Fn(&[IpAddr]) -> Vec<T>,
+        name_of: fn(&T) -> &Name,
+    ) -> Vec<T> {
+        let mut records = build_for(self.default_addresses);
+        let other_addresses = match &self.placement {
+            Placement::Usual => return records,
+            Placement::Unpublished => {
+                // A container without ports does not join a name that points to a second address.
+                records.retain(|record| {
+                    let name = name_of(record);
+                    !self.points_to_second_address(name) || self.records.is_proxied(name)
+                });
+                return records;
+            }
+            Placement::At(addresses) | Placement::Own(addresses) => addresses.clone(),
+            Placement::Ipv4Only => self
+                .default_addresses
+                .iter()
+                .copied()
+                .filter(IpAddr::is_ipv4)
+                .collect(),
+        };
+
+        // The names that the placement moves get records for the other addresses instead.
+        let is_moved = |record: &T| self.is_moved(name_of(record));
+        records.retain(|record| !is_moved(record));
+        records.extend(build_for(&other_addresses).into_iter().filter(is_moved));
+        records
+    }
+
+    /// Returns whether any container has `name` at a second address of the host.
+    fn points_to_second_address(&self, name: &Name) -> bool {
+        self.host.claims.values().any(|names| names.contains(name))
+    }
+
+    /// Returns whether the placement takes `name` away from the default addresses.
     fn is_moved(&self, name: &Name) -> bool {
         if self.records.is_proxied(name) {
             return false;

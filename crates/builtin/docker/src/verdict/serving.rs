@@ -95,7 +95,8 @@ impl Verdict {
         })
     }
 
-    /// Returns whether the engine may give the addresses of the container's names to another one.
+    /// Returns what may become of the addresses that the names point to. They are at risk once a
+    /// service, or a container with addresses of its own, no longer runs.
     fn address_tenure(&self, location: &Location) -> AddressTenure {
         if self.process() == ProcessState::Running {
             return AddressTenure::Kept;

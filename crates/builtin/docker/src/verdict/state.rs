@@ -58,7 +58,7 @@ pub(crate) enum Entitlement {
 /// What may become of the addresses that a container's names point to.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum AddressTenure {
-    /// The container runs, or has no addresses of its own.
+    /// They stay valid: the container or service runs, or it is a container without addresses of its own.
     Kept,
     /// The engine may give them to another container, so the rows must yield at once.
     AtRisk,

@@ -117,6 +117,7 @@ impl EngineMirror {
         while self.deadlines.first().is_some_and(|(at, _)| *at <= now)
             && let Some((_, id)) = self.deadlines.pop_first()
         {
+            // Even an empty edit requests the container's inspection if that is due.
             self.edit(&id, now, &mut update, |_, _| {});
         }
 
@@ -191,7 +192,8 @@ impl EngineMirror {
 }
 
 impl MirroredContainer {
-    /// Takes over the outcome of an inspection that `failures` failed ones have preceded.
+    /// Updates `facts` and the inspection state with the outcome of an inspection. `failures` is the
+    /// number of attempts that failed before this one.
     fn apply_inspection(
         &mut self,
         facts: &mut ContainerFacts,
@@ -227,6 +229,7 @@ impl MirroredContainer {
                 self.inspection = state_after_failure(&outcome, failures, now);
                 self.is_stale &= !is_current;
             }
+            // Give up on the ports of this stopped container, and assume that it has none.
             failure if request.is_background && !is_retried_in_background(&failure, failures) => {
                 facts.bindings = Some(Vec::new());
             }

@@ -42,17 +42,17 @@ impl RefusedInspectionBackoff {
         now: Instant,
         refused: impl Iterator<Item = &'a ContainerId> + Clone,
     ) -> Option<ContainerId> {
-        let (_, delay) = self.next.filter(|(due, _)| *due <= now)?;
+        let (_, last_delay) = self.next.filter(|(due, _)| *due <= now)?;
         let is_after_last = |id: &&ContainerId| self.last.as_ref().is_some_and(|last| *id > last);
-        let next = refused
+        let container = refused
             .clone()
             .find(is_after_last)
             .or_else(|| refused.clone().next())
             .map(Arc::clone);
-        let delay = (delay * 2).min(MAX_RETRY_DELAY);
-        self.next = next.is_some().then_some((now + delay, delay));
-        self.last.clone_from(&next);
-        next
+        let delay = (last_delay * 2).min(MAX_RETRY_DELAY);
+        self.next = container.is_some().then_some((now + delay, delay));
+        self.last.clone_from(&container);
+        container
     }
 
     /// Records a successful inspection. Returns `true` and resets the backoff only if it was the

@@ -53,10 +53,16 @@ impl ContainerInspectQueue {
         } else {
             MAX_INSPECTIONS
         };
-        // Those in the background leave room for the others, even if they hang.
-        while let Some(next) = self.waiting.first_entry()
-            && self.pending.len() < limit.div_ceil(if next.get().is_background { 2 } else { 1 })
-        {
+        while let Some(next) = self.waiting.first_entry() {
+            // Those in the background leave room for the others, even if they hang.
+            let max_pending = if next.get().is_background {
+                limit.div_ceil(2)
+            } else {
+                limit
+            };
+            if self.pending.len() >= max_pending {
+                break;
+            }
             let ticket = next.remove();
             let client = self.client.clone();
             self.pending.push(Box::pin(async move {
