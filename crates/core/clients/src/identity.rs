@@ -110,19 +110,6 @@ impl ClientNameSource {
         matches!(self, Self::Configuration | Self::Settings)
     }
 
-    /// Returns the name used in the API.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Configuration => "configuration",
-            Self::Settings => "settings",
-            Self::Container => "container",
-            Self::LocalRecord => "local_ptr",
-            Self::Host => "host",
-            Self::SameMac => "same_mac",
-            Self::Upstream => "upstream_ptr",
-        }
-    }
-
     /// Returns the words that complete the sentence "The name comes from".
     pub fn description(self) -> &'static str {
         match self {

@@ -23,8 +23,8 @@ pub enum DirectiveKind {
 }
 
 impl DirectiveKind {
-    /// Returns the kind of a directive as far as its name alone tells it. A source of names is
-    /// `Other` here, because it describes itself to its server block.
+    /// Returns the kind of a directive as far as its name alone tells it. Sources of names describe
+    /// themselves to their server block, so they are `Other` here, except `traefik-externals`.
     pub fn from_name(name: &str) -> Self {
         match name {
             "dnssec" => Self::Dnssec,

@@ -329,22 +329,21 @@ mod tests {
 
     use super::*;
 
+    const CAUSES: &str = "alias alias_loop all_down allowed bad_line bad_name bad_target blocked \
+        blocked_address blocked_alias cached cannot_sign check_fails client \
+        client_refused compact_denial covered deeper_name delegated denied directive \
+        docker_away dropped dynamic dynamic_deleted etcd etcd_skipped etcd_unreachable \
+        failed forwarded held hidden hidden_by_zone history known kubernetes_away \
+        kubernetes_forbidden lingers member_away missing misspelled no_address no_block \
+        no_listener no_public_address no_upstream not_accepted not_allowed not_in_etcd \
+        not_in_zone not_read not_selected nowhere offline only_published other_block \
+        other_type paused pool public_alias removed rule_not_read safe_search special \
+        stopped transfer unhealthy unknown update_refused whoami wildcard wrong_label \
+        zone zone_missing";
+
     #[test]
     fn every_word_is_read_as_its_variant_and_written_again() {
-        check_words(
-            "alias alias_loop all_down allowed bad_line bad_name bad_target blocked \
-             blocked_address blocked_alias cached cannot_sign check_fails client \
-             client_refused compact_denial covered deeper_name delegated denied directive \
-             docker_away dropped dynamic dynamic_deleted etcd etcd_skipped etcd_unreachable \
-             failed forwarded held hidden hidden_by_zone history known kubernetes_away \
-             kubernetes_forbidden lingers member_away missing misspelled no_address no_block \
-             no_listener no_public_address no_upstream not_accepted not_allowed not_in_etcd \
-             not_in_zone not_read not_selected nowhere offline only_published other_block \
-             other_type paused pool public_alias removed rule_not_read safe_search special \
-             stopped transfer unhealthy unknown update_refused whoami wildcard wrong_label \
-             zone zone_missing",
-            AnswerCause::Other,
-        );
+        check_words(CAUSES, AnswerCause::Other);
         check_words(
             "answers passes decides skipped not_reached",
             ExplanationStepResult::Other,
@@ -392,6 +391,12 @@ mod tests {
     fn kinds_of_source_sort_as_their_words_do() {
         let words = "config custom docker etcd hosts kubernetes traefik zone";
         assert!(words.split(' ').map(read::<RecordSourceKind>).is_sorted());
+    }
+
+    #[test]
+    fn causes_sort_as_their_words_do() {
+        assert!(CAUSES.split(' ').is_sorted());
+        assert!(CAUSES.split(' ').map(read::<AnswerCause>).is_sorted());
     }
 
     fn check_words<T>(words: &str, other: fn(String) -> T)

@@ -106,9 +106,10 @@ impl AddressPoolItem {
                 host.error.as_ref()?
             ))
         });
-        match &down.chain(disabled).chain(unresolved).collect::<Vec<_>>()[..] {
-            [] => String::new(),
-            clauses => format!("{}.", join_abridged(clauses, MAX_NAMED)),
+        let clauses: Vec<String> = down.chain(disabled).chain(unresolved).collect();
+        if clauses.is_empty() {
+            return String::new();
         }
+        format!("{}.", join_abridged(&clauses, MAX_NAMED))
     }
 }
