@@ -1,9 +1,12 @@
 //! Tests of skipped keys, limits, and the output of `status`, `explain` and `records`.
 
 use anyhow::ensure;
+use hickory_proto::rr::RecordType;
+use portolan_testkit::etcd::EtcdCluster;
 
-use super::fixture::{Site, host, key};
+use super::fixture::{Site, corefile, host, key};
 use crate::problems::{await_cleared, await_raised};
+use crate::server::TestServer;
 
 #[test]
 #[ignore = "needs dig, etcd"]
@@ -84,6 +87,24 @@ fn status_explain_and_records_name_the_keys() -> anyhow::Result<()> {
     let row = "web.example.org A 192.0.2.21 300 etcd key /skydns/org/example/web/x1 served";
     server.await_output("records", &[row])?;
     ensure!(server.metric("portolan_etcd_up")? == 1.0);
+    Ok(())
+}
+
+#[test]
+#[ignore = "needs etcd"]
+fn a_key_is_listed_as_hidden_if_a_zone_denies_its_name_first() -> anyhow::Result<()> {
+    let etcd = EtcdCluster::start(1)?;
+    etcd.put(&key("web"), &host("192.0.2.21"))?;
+    let endpoint = etcd.endpoint_property();
+    for zone in [
+        "zone example.org {\nns ns.test.\n}".to_owned(),
+        format!("etcd example.org {{\n{endpoint}\npath /other\nexact\n}}"),
+    ] {
+        let server = TestServer::start(&corefile(&etcd, "", &zone))?;
+        server.await_output("records", &["etcd key /skydns/org/example/web hidden"])?;
+        let response = server.udp().query("web.example.org", RecordType::A)?;
+        ensure!(response.answers.is_empty(), "{zone}: {response:?}");
+    }
     Ok(())
 }
 

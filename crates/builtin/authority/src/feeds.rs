@@ -47,7 +47,7 @@ pub(crate) fn default_zones(feeds: &[Arc<ZoneFeed>]) -> anyhow::Result<Vec<Direc
 fn describe_feed(feed: &ZoneFeed) -> SourceDescription {
     SourceDescription {
         name: feed.kind().plugin(),
-        kind: NameSourceKind::Plugin,
+        kind: NameSourceKind::ZonePlugin,
         zones: vec![feed.apex().clone()],
         fallthrough: None,
     }

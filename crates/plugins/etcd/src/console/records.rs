@@ -2,6 +2,7 @@
 
 use std::cell::LazyCell;
 
+use portolan_corefile::source::NameSourceKind;
 use portolan_inspection::items::{RecordOwnerKind, RecordState, UnservedRecordReason};
 use portolan_inspection::records::filter::{RecordFilter, RecordPageBuilder};
 use portolan_inspection::records::hidden::{combined, for_any_query};
@@ -99,7 +100,13 @@ fn hidden_reason(
                 return Some(UnservedRecordReason::EarlierStage);
             }
             if !etcd.directive().is_exact {
-                let is_served = running.answering_zone_directive(qname, rtype) == Some(PLUGIN);
+                // The zone of an `exact` directive answers under this plugin's name too.
+                let is_in_plugin_zone = block
+                    .zones
+                    .enclosing(qname)
+                    .is_some_and(|zone| zone.kind == NameSourceKind::ZonePlugin);
+                let is_served = !is_in_plugin_zone
+                    && running.answering_zone_directive(qname, rtype) == Some(PLUGIN);
                 return (!is_served).then_some(UnservedRecordReason::EarlierStage);
             }
             let Ok(zone) = block.zones.enclosing(name)?.content else {
