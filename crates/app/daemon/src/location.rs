@@ -139,8 +139,7 @@ fn located_error(
     }
 }
 
-/// Returns advice, on separate lines, for a port that cannot be opened. `another` explains how to
-/// choose a different port.
+/// Returns advice, on separate lines, for a port that cannot be opened.
 fn remedy(kind: ErrorKind, port: &str, how_to_change_port: &str) -> String {
     match kind {
         ErrorKind::PermissionDenied => format!(

@@ -269,6 +269,7 @@ impl ContainerInventory {
             .flat_map(|ports| ports.addresses())
             .collect();
         let second_ips = self.config.second_ips.borrow().clone();
+        // Keep the former second addresses that are still in use, and then add the current ones.
         self.host
             .second
             .retain(|address| published_at.contains(address) && !second_ips.contains(address));

@@ -36,7 +36,6 @@ const EACH_UPSTREAM: &str = "each upstream";
 pub(crate) struct UpstreamOutage {
     /// The upstream's address, host name or file.
     pub(crate) upstream: String,
-    /// The name of the transport.
     pub(crate) via: UpstreamTransport,
     /// The symptom as a verb phrase, such as `times out`.
     pub(crate) symptom: &'static str,

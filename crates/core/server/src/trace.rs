@@ -305,6 +305,7 @@ impl QueryTrace {
         let (Some(resolver), Some(question)) = (resolver, pending.question()) else {
             return;
         };
+        // The traced copy of the resolver has no cache, so it answers only for special-use names.
         let special = pending
             .resolver()
             .and_then(|resolver| resolver.cached(&question, now()));

@@ -517,16 +517,16 @@ impl ClusterHealth {
         }
     }
 
-    fn report_unshared(&self, records: usize, shared: usize, limit: usize, source: Option<&str>) {
-        let problem = problems::records_unshared(records, limit, source);
-        if records == 0 {
+    fn report_unshared(&self, unshared: usize, shared: usize, limit: usize, source: Option<&str>) {
+        let problem = problems::records_unshared(unshared, limit, source);
+        if unshared == 0 {
             self.reporter.clear(problem.kind, &problem.subject);
             return;
         }
         self.reporter.raise_with(problem, |problem| {
             tracing::warn!(
                 plugin = PLUGIN,
-                records,
+                records = unshared,
                 shared,
                 limit,
                 container = source,

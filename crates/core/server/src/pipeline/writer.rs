@@ -190,8 +190,10 @@ pub(crate) fn negative(
     negative: NegativeSoaParams,
 ) {
     let edns = params.edns();
-    let head = params.head(rcode, true);
+    let is_authoritative = true;
+    let head = params.head(rcode, is_authoritative);
     let mut writer = ResponseWriter::new(out, query, head, params.limit, &edns);
+    // If the chain does not fit, the response is truncated and needs no SOA.
     if let Some(owner) = write_chain(&mut writer, chain) {
         writer.soa(negative.soa(owner));
     }

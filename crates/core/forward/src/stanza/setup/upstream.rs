@@ -22,7 +22,6 @@ pub(super) fn parse(text: &str) -> Result<UpstreamConfig, String> {
         None => (None, text),
     };
     let (server, path) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
-    // Messages leave out the path, which may hold the ID of an account.
     let shown = text.strip_suffix(path).unwrap_or_default();
     let mut transport = scheme.map_or(Ok(None), |scheme| transport_of(scheme, shown))?;
     if server.is_empty() {

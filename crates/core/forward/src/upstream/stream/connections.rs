@@ -59,7 +59,6 @@ impl ConnectionPool {
             (PIPELINE_DEPTH, MAX_CONNECTIONS)
         };
 
-        // Of equal connections the youngest wins, so that surplus ones expire.
         let least_busy = connections
             .iter()
             .rev()

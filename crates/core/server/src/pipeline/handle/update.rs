@@ -37,7 +37,8 @@ pub(super) fn begin(
     out: &mut Vec<u8>,
 ) -> Result<MessageDisposition, Rcode> {
     let Some(state) = routing.updates() else {
-        return reject_signed(shared, routing, received, out).ok_or(Rcode::NOTIMP);
+        return answer_not_implemented_with_signature(shared, routing, received, out)
+            .ok_or(Rcode::NOTIMP);
     };
     let query = &read_envelope(state, received)?;
     let block = routing
@@ -106,7 +107,7 @@ pub(super) fn begin(
 
 /// Answers NOTIMP with a signature, without which the client would report a wrong key. Returns
 /// `None` unless the update has a valid one.
-fn reject_signed(
+fn answer_not_implemented_with_signature(
     shared: &ServerState,
     routing: &ListenerRouting,
     received: &ReceivedMessage<'_>,

@@ -15,10 +15,9 @@ impl QueryStageRunner<'_> {
     /// Submits a signing job and makes the query retry when it is done. Writes SERVFAIL if the
     /// query is too old or the queue is full.
     pub(super) fn await_signatures(&self, job: SigningJob, out: &mut Vec<u8>) -> QueryProgress {
-        let waited = self
-            .received
-            .snapshot_time
-            .saturating_duration_since(self.received.now);
+        let arrived = self.received.now;
+        let this_attempt = self.received.snapshot_time;
+        let waited = this_attempt.saturating_duration_since(arrived);
         let why = if waited > MAX_WAIT {
             "signing timed out"
         } else if let Some(ready) = job.submit() {
