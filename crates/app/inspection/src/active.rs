@@ -106,7 +106,7 @@ impl ActiveConfigSnapshot {
     }
 
     /// Returns the kind of the directive with this name, in whichever block it is.
-    pub(crate) fn directive_kind(&self, name: &str) -> DirectiveKind {
+    pub fn directive_kind(&self, name: &str) -> DirectiveKind {
         self.blocks
             .iter()
             .find_map(|block| block.source_kind(name))

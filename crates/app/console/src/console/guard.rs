@@ -11,7 +11,7 @@ use serde::Deserialize;
 
 use super::Console;
 use crate::page::layout::PageLayout;
-use crate::page::login::login_page;
+use crate::page::login::{SecretKind, login_page};
 use crate::page::render;
 
 #[derive(Default, Deserialize)]
@@ -30,8 +30,8 @@ pub(crate) const NOT_LOGGED_IN: &str = "Nothing was changed, because you are not
 #[template(path = "password.html")]
 struct PasswordPage<'a> {
     frame: PageLayout,
-    /// The kind of secret that the form asks for again: `password` or `token`.
-    secret: &'a str,
+    /// The kind of secret that the form asks for again.
+    secret: SecretKind,
     next: &'a str,
     /// The reason why the last request failed; empty if none did.
     notice: &'a str,
@@ -140,11 +140,11 @@ impl Console {
     }
 
     /// Returns what the login form asks for.
-    pub(crate) fn secret_kind(&self) -> &'static str {
+    pub(crate) fn secret_kind(&self) -> SecretKind {
         if password::is_set(&self.view.settings) {
-            "password"
+            SecretKind::Password
         } else {
-            "token"
+            SecretKind::Token
         }
     }
 }

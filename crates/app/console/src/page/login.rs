@@ -1,5 +1,7 @@
 //! The login page, and what other pages offer depending on the login.
 
+use std::fmt;
+
 use askama::Template;
 use portolan_admin::url::link;
 use portolan_admin::{AdminRequest, ChangeAuthor};
@@ -27,8 +29,8 @@ pub enum PageRights {
 struct LoginPage<'a> {
     frame: PageLayout,
     rights: PageRights,
-    /// The kind of secret that the form asks for: `password` or `token`.
-    secret: &'a str,
+    /// The kind of secret that the form asks for.
+    secret: SecretKind,
     /// The page to return to.
     next: &'a str,
     /// The reason why the last request failed; empty if none did.
@@ -64,10 +66,26 @@ impl PageRights {
     }
 }
 
+/// The kind of secret with which people log in.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum SecretKind {
+    Password,
+    Token,
+}
+
+impl fmt::Display for SecretKind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Password => "password",
+            Self::Token => "token",
+        })
+    }
+}
+
 /// Renders the login form or, if a login is impossible, the instructions for setting a password.
 pub(crate) fn login_page(
     frame: PageLayout,
-    secret: &str,
+    secret: SecretKind,
     next: &str,
     notice: &str,
     accepts_code: bool,

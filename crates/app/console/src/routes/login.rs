@@ -55,7 +55,7 @@ async fn log_in(console: &Console, mut request: AdminRequest) -> AdminResponse {
     let form: LoginForm = read_or_default(&request.body);
     let next = form.next.unwrap_or_default();
     let secret = form.token;
-    let kind = console.secret_kind();
+    let kind = &console.secret_kind().to_string();
     let (status, notice) = match request.identity.log_in(secret.trim()) {
         Ok(cookie) => return redirect(&next, Some(cookie)),
         Err(TokenRejection::NotConfigured) => (401, String::new()),

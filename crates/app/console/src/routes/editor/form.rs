@@ -1,11 +1,15 @@
 //! The form for a dynamic record, and the controls that the list of records has for it.
 
+use std::sync::Arc;
+
 use askama::Template;
 use portolan_admin::AdminRequest;
 use portolan_admin::fields::read_or_default;
 use portolan_admin::url::link;
-use portolan_inspection::RecordItem;
+use portolan_corefile::source::NameSourceKind;
+use portolan_inspection::active::directive::DirectiveKind;
 use portolan_inspection::items::RecordOwnerKind;
+use portolan_inspection::{ActiveConfigSnapshot, RecordItem};
 use portolan_proto::Rtype;
 use serde::Deserialize;
 
@@ -25,6 +29,7 @@ pub(crate) struct RecordEditor {
     pub(crate) form: RecordForm,
     /// The URL of the login page.
     pub(crate) login: String,
+    config: Arc<ActiveConfigSnapshot>,
 }
 
 /// The last cell of a row in that list.
@@ -94,6 +99,7 @@ impl RecordEditor {
         };
         Some(Self {
             rights: PageRights::of(request),
+            config: Arc::clone(&config),
             login: link("login", &[("next", &next)]),
             form: RecordForm {
                 next,
@@ -120,7 +126,7 @@ impl RecordEditor {
                     &[("name", &row.name), ("type", &row.rtype), ("id", &id)],
                 ),
                 id,
-                place: place_of_change(row),
+                place: place_of_change(row, self.config.directive_kind(&row.stage)),
             })
         });
         RecordControls {
@@ -152,16 +158,18 @@ pub(crate) fn is_editable(row: &RecordItem) -> bool {
 }
 
 /// Returns the place in which a record that is not dynamic is changed.
-fn place_of_change(row: &RecordItem) -> &'static str {
-    match (&row.owner.kind, &*row.stage) {
+fn place_of_change(row: &RecordItem, directive: DirectiveKind) -> &'static str {
+    match (&row.owner.kind, directive) {
         (RecordOwnerKind::Container | RecordOwnerKind::Service, _) => "Edit its labels",
         (RecordOwnerKind::Kubernetes, _) => "Edit the object",
         (RecordOwnerKind::Traefik, _) => "Edit Traefik's file",
         (RecordOwnerKind::Custom, _) => "Edit its address record",
         (RecordOwnerKind::Hosts, _) => "Edit that file",
-        (_, "etcd") => "Edit its key in etcd",
-        (_, "file" | "auto") => "Edit the zone file",
-        (_, "secondary") => "Edit it on the primary",
+        (_, DirectiveKind::Source(NameSourceKind::Plugin)) => "Edit its key in etcd",
+        (_, DirectiveKind::Source(NameSourceKind::ZoneFile | NameSourceKind::ZoneDirectory)) => {
+            "Edit the zone file"
+        }
+        (_, DirectiveKind::Source(NameSourceKind::Secondary)) => "Edit it on the primary",
         _ => "Edit the configuration",
     }
 }
