@@ -54,9 +54,9 @@ pub(crate) struct SharedServices {
     /// The clients whose queries were refused.
     pub(crate) refused_clients: Arc<RefusedClientLog>,
     pub(crate) failed_names: Arc<FailedNameLog>,
-    /// What the upstreams and caches of all blocks share.
+    /// The services shared by the upstreams and caches of all server blocks.
     pub(crate) forwarding: ForwardServices,
-    /// What the cluster members of all configurations share.
+    /// The services shared by the cluster members of all configurations.
     pub(crate) cluster: ClusterServices,
     /// The directory in which lists, rules and the query log are stored.
     pub(crate) state_directory: StateDirectory,
@@ -82,7 +82,7 @@ pub(crate) struct SharedServices {
     pub(crate) clock: ClockWatch,
 }
 
-/// What the upstreams and caches of all server blocks share.
+/// The services shared by the upstreams and caches of all server blocks.
 pub(crate) struct ForwardServices {
     /// The runtime that handles queries.
     pub(crate) queries: Handle,
@@ -93,7 +93,7 @@ pub(crate) struct ForwardServices {
     socket_budget: forward::SocketBudget,
 }
 
-/// What the cluster members of all configurations share.
+/// The services shared by the cluster members of all configurations.
 pub(crate) struct ClusterServices {
     pub(crate) metrics: ClusterMetrics,
     /// The running clusters.

@@ -7,7 +7,7 @@
 //! With `policy sequential`, an upstream has the query to itself for `read_timeout`, unless it fails
 //! earlier. The backups may not filter, not know an office's names, or not encrypt.
 //!
-//! Nobody waits for an upstream that stalls. It is asked alongside the next one, because it may
+//! No query waits for a stalled upstream. It is asked alongside the next one, because it may
 //! still answer its local names.
 //!
 //! Attempts also continue after the client has been sent an error at the deadline: a resolver with
@@ -255,7 +255,7 @@ impl<'a, L: LateAnswerHandler> HedgedUpstreamQuery<'a, L> {
         let is_refused = resumed
             .as_ref()
             .is_some_and(|exchange| exchange.is_refused(upstream.refusals()));
-        // Nobody waits for an upstream that stalls, so the next attempt starts at once.
+        // A query does not wait for a stalled upstream, so the next attempt starts at once.
         attempts.newest = (role != AttemptRole::Alongside).then_some(NewestUpstreamAttempt {
             number,
             upstream,
