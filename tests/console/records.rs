@@ -170,6 +170,30 @@ example.net:@dns {
 }
 
 #[test]
+fn a_wildcard_of_a_zone_is_hidden_if_it_matches_no_query_of_its_block() -> anyhow::Result<()> {
+    let corefile = "lab.example.org:@dns {
+    bind 127.0.0.1
+    health 127.0.0.1:@health
+    file zone example.org
+}
+";
+    let zone = "$TTL 60
+@ SOA ns.test. admin.test. 1 60 60 60 60
+@ NS ns.test.
+* A 192.0.2.1
+*.apps.lab A 192.0.2.2
+";
+    let server = TestServer::start_with(corefile, |launch, _| launch.file("zone", zone))?;
+    server
+        .ports
+        .await_address("web.apps.lab.example.org", [192, 0, 2, 2])?;
+    ensure!(server.ports.address("web.lab.example.org")?.is_none());
+
+    await_rows(&server, "type=A&state=hidden", "/value", &["192.0.2.1"])?;
+    await_rows(&server, "type=A&state=served", "/value", &["192.0.2.2"])
+}
+
+#[test]
 fn a_name_of_a_hosts_file_in_another_block_is_explained() -> anyhow::Result<()> {
     let corefile = "example.org:@dns {
     bind 127.0.0.1

@@ -1,8 +1,9 @@
 //! Finds the node that decides the answer for a name. Full answers and simple answers both start
 //! here.
 
-use portolan_proto::{RrsetRef, Rtype};
+use portolan_proto::{Name, RrsetRef, Rtype};
 
+use crate::key::NameSortKey;
 use crate::nsec3::Nsec3Chain;
 use crate::tree::{NameSearchResult, ZoneNode};
 use crate::{Zone, key};
@@ -25,6 +26,16 @@ pub(crate) struct ZoneNameMatch<'z> {
 }
 
 impl Zone {
+    /// Returns the owner of the records that match `name`: the name itself, or a wildcard. Zone cuts
+    /// and DNAMEs are ignored.
+    pub fn matching_owner(&self, name: &Name) -> Option<Name> {
+        let key = NameSortKey::from_name(name, self.apex())?;
+        match self.match_name(key.octets()).found {
+            NameSearchResult::Node(node) => Some(node.key.to_name(self.apex())),
+            NameSearchResult::EmptyNonTerminal | NameSearchResult::Missing(_) => None,
+        }
+    }
+
     /// Returns the highest delegation or DNAME that applies to a query for the name with `key`.
     #[inline]
     pub(crate) fn find_cut(&self, key: &[u8], qtype: Rtype) -> Option<ZoneCut<'_>> {

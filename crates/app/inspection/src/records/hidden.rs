@@ -171,8 +171,15 @@ pub fn of_zone_record(
             if block.running()?.intercepts(qname, rtype) {
                 return Some(UnservedRecordReason::EarlierStage);
             }
-            (block.zones.served.current().apex_of(qname) != Some(apex))
-                .then_some(UnservedRecordReason::ZoneData)
+            let zones = block.zones.served.current();
+            if zones.apex_of(qname) != Some(apex) {
+                return Some(UnservedRecordReason::ZoneData);
+            }
+            // A wildcard does not match at or below another name of its zone (RFC 4592 §2.2.1).
+            if qname != owner && zones.zone(apex)?.matching_owner(qname).as_ref() != Some(owner) {
+                return Some(UnservedRecordReason::NotAsked);
+            }
+            None
         })
     }))
 }
