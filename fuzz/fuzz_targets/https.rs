@@ -8,7 +8,9 @@ mod query;
 #[path = "../../crates/core/server/src/listen/https/request.rs"]
 mod request;
 
-use hyper::Request;
+use std::net::Ipv4Addr;
+
+use hyper::{Request, StatusCode};
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|octets: &[u8]| {
@@ -17,6 +19,9 @@ fuzz_target!(|octets: &[u8]| {
     };
     if let Err(status) = request::forwarded_for(&head.headers) {
         assert!(status.is_client_error());
+    }
+    if request::wrong_path(&head, Ipv4Addr::LOCALHOST.into()).is_some() {
+        assert_eq!(request::message(&head), Err(StatusCode::NOT_FOUND));
     }
     match request::message(&head) {
         Ok(message) => query::check(message.as_deref().unwrap_or(body)),
