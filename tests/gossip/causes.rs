@@ -28,10 +28,16 @@ fn a_wrong_secret_is_one_problem() -> anyhow::Result<()> {
 fn an_absent_seed_is_one_problem() -> anyhow::Result<()> {
     let (mut cluster, state) = with_one_seed(3)?;
     cluster.start()?;
-    await_stored_host(state.path(), cluster.node(1), "node1")?;
-    cluster.node_mut(0).stop()?;
+    for other in ["node1", "node3"] {
+        await_stored_host(state.path(), cluster.node(1), other)?;
+    }
+    // A member that kept running could still name the seed as alive to a new process, which would then
+    // see it fail.
+    for node in cluster.nodes_mut() {
+        node.stop()?;
+    }
     // A member that starts tries its seed at once.
-    cluster.node_mut(1).stop()?;
+    cluster.node_mut(2).start()?;
     cluster.node_mut(1).start()?;
     await_one_problem(cluster.node(1), "seed_unreachable", "member_absent")
 }
