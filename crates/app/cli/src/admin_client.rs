@@ -78,7 +78,7 @@ pub struct RequestRefusedError {
 
 /// Returns whether a request has failed after the connection was made, so that its effect is unknown.
 pub(crate) fn is_unanswered(error: &anyhow::Error) -> bool {
-    matches!(error.downcast_ref(), Some(HttpError::Http(_)))
+    error.is::<HttpError>()
 }
 
 impl HealthAddressArgs {
@@ -486,6 +486,8 @@ fn error_detail(body: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::net::TcpListener;
+
     use super::*;
 
     #[test]
@@ -502,6 +504,18 @@ mod tests {
             let expected: Vec<SocketAddr> = expected.iter().map(|a| a.parse().unwrap()).collect();
             assert_eq!(targets(address).unwrap(), expected, "{address}");
         }
+    }
+
+    #[test]
+    fn a_request_that_times_out_is_unanswered() {
+        let silent = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+        let server = AdminApiAddress::parse(silent.local_addr().unwrap().to_string(), IO_TIMEOUT);
+
+        let error = server
+            .exchange(RouteMethod::Post, "/", b"", Duration::from_millis(1))
+            .unwrap_err();
+
+        assert!(is_unanswered(&error), "{error:#}");
     }
 
     #[test]
