@@ -221,7 +221,9 @@ fn the_recipe_for_a_vlan_changes_one_name_in_one_network() -> anyhow::Result<()>
                     values == [Ipv4Addr::from(address).to_string()],
                     "{response}"
                 );
+                ensure!(response.recursion_available, "{response}");
             }
+            site.await_output("queries nas", "192.168.20.50")?;
             Ok(())
         })?;
     }
