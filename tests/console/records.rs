@@ -190,6 +190,7 @@ fn a_wildcard_of_a_zone_is_hidden_if_it_matches_no_query_of_its_block() -> anyho
     ensure!(server.ports.address("web.lab.example.org")?.is_none());
 
     await_rows(&server, "type=A&state=hidden", "/value", &["192.0.2.1"])?;
+    await_rows(&server, "type=A&state=hidden", "/reason", &["not_asked"])?;
     await_rows(&server, "type=A&state=served", "/value", &["192.0.2.2"])
 }
 

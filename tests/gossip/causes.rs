@@ -31,13 +31,12 @@ fn an_absent_seed_is_one_problem() -> anyhow::Result<()> {
     for other in ["node1", "node3"] {
         await_stored_host(state.path(), cluster.node(1), other)?;
     }
-    // A member that kept running could still name the seed as alive to a new process, which would then
-    // see it fail.
+    // A running member could tell a restarted one that the seed is alive, which leads to `member_failed`.
     for node in cluster.nodes_mut() {
         node.stop()?;
     }
-    // A member that starts tries its seed at once.
     cluster.node_mut(2).start()?;
+    // A member that starts tries its seed at once.
     cluster.node_mut(1).start()?;
     await_one_problem(cluster.node(1), "seed_unreachable", "member_absent")
 }

@@ -78,6 +78,7 @@ pub struct RequestRefusedError {
 
 /// Returns whether a request has failed after the connection was made, so that its effect is unknown.
 pub(crate) fn is_unanswered(error: &anyhow::Error) -> bool {
+    // A failure to connect is a `ServerUnreachableError`.
     error.is::<HttpError>()
 }
 

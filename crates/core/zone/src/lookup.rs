@@ -26,8 +26,8 @@ pub(crate) struct ZoneNameMatch<'z> {
 }
 
 impl Zone {
-    /// Returns the owner of the records that match `name`: the name itself, or a wildcard. Zone cuts
-    /// and DNAMEs are ignored.
+    /// Returns the owner of the records that match `name`: the name itself, a wildcard, or `None` if
+    /// no records match. Zone cuts and DNAMEs are ignored.
     pub fn matching_owner(&self, name: &Name) -> Option<Name> {
         let key = NameSortKey::from_name(name, self.apex())?;
         match self.match_name(key.octets()).found {

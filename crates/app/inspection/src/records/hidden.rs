@@ -175,7 +175,7 @@ pub fn of_zone_record(
             if zones.apex_of(qname) != Some(apex) {
                 return Some(UnservedRecordReason::ZoneData);
             }
-            // A wildcard does not match at or below another name of its zone (RFC 4592 §2.2.1).
+            // A wildcard does not match if the name or a closer ancestor exists (RFC 4592 §3.3.1).
             if qname != owner && zones.zone(apex)?.matching_owner(qname).as_ref() != Some(owner) {
                 return Some(UnservedRecordReason::NotAsked);
             }
