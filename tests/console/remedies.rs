@@ -198,7 +198,8 @@ fn the_recipe_for_a_vlan_changes_one_name_in_one_network() -> anyhow::Result<()>
             Home => home_block.to_owned(),
             BuiltIn => home_block
                 .replace("{$DNS_PORT:53}", "54")
-                .replace("bind {$BIND:0.0.0.0 ::}", ""),
+                .replace("bind {$BIND:0.0.0.0 ::}", "")
+                .replace("querylog", ""),
         };
         config.run(|site| {
             populate(site)?;
@@ -223,7 +224,9 @@ fn the_recipe_for_a_vlan_changes_one_name_in_one_network() -> anyhow::Result<()>
                 );
                 ensure!(response.recursion_available, "{response}");
             }
-            site.await_output("queries nas", "192.168.20.50")?;
+            if *config == Home {
+                site.await_output("queries nas", "192.168.20.50")?;
+            }
             Ok(())
         })?;
     }
