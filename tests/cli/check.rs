@@ -13,6 +13,23 @@ use crate::server::ServerPorts;
 use crate::support::portolan;
 
 #[test]
+fn the_conditions_of_a_view_are_shown_with_their_grouping() -> anyhow::Result<()> {
+    let corefile = ".:5311 {
+    view addresses {
+        expr type() == 'A' || type() == 'AAAA'
+        expr proto() == 'udp'
+    }
+    whoami
+}
+";
+    let ended = run(&["check", "Corefile"], &[("Corefile", corefile)])?;
+    ended.ensure_code(0)?;
+    let condition = "(type() == 'A' || type() == 'AAAA') && (proto() == 'udp')";
+    ensure!(ended.stdout.contains(condition), "{ended:?}");
+    Ok(())
+}
+
+#[test]
 fn a_valid_file_shows_the_order_of_its_stages() -> anyhow::Result<()> {
     let corefile = ".:5311 {
     whoami

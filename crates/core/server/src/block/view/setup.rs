@@ -37,13 +37,12 @@ impl Eq for ViewDirective {}
 
 /// Returns a one-line description of the `view` directive's effect on queries.
 pub fn note(view: &ViewDirective) -> String {
-    match &*view.conditions {
-        [] => "selects this block for every query".to_owned(),
-        conditions => format!(
-            "selects this block for queries with {}",
-            conditions.join(" && ")
-        ),
-    }
+    let condition = match &*view.conditions {
+        [] => return "selects this block for every query".to_owned(),
+        [only] => only.clone(),
+        several => join_conditions(several.iter().map(String::as_str)),
+    };
+    format!("selects this block for queries with {condition}")
 }
 
 /// Parses the `view` directive of a server block.
