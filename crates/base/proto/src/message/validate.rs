@@ -48,14 +48,16 @@ fn is_qname(message: &[u8], at: usize) -> bool {
 }
 
 /// Returns whether a range of message octets is safe for a compression pointer to refer to:
-/// rewriting TTLs and reordering addresses, in this record and all earlier ones, leaves it
-/// unchanged.
+/// rewriting TTLs, reordering addresses and dropping what follows this record leave it unchanged.
 fn is_stable(
     message: &[u8],
     before: &[RecordSpan],
     record: &RawRecord<'_>,
     octets: &Range<usize>,
 ) -> bool {
+    if octets.end > record.end {
+        return false;
+    }
     let meets = |start: usize, end: usize| octets.start < end && start < octets.end;
     let is_past = |span: &RecordSpan| usize::from(span.end) <= octets.start;
     let begins_before = |span: &&RecordSpan| usize::from(span.start) < octets.end;
@@ -211,6 +213,16 @@ mod tests {
         let mut wire = message(b"\xc0\x0c", Rtype(65280), &[0xc0, rdata]);
         wire[7] = 2;
         wire.extend_from_slice(&[0xc0, rdata, 0, 1, 0, 1, 0, 0, 0, 60, 0, 4, 192, 0, 2, 1]);
+        assert!(Message::parse(wire).is_err());
+    }
+
+    #[test]
+    fn a_name_that_runs_past_its_record_is_rejected() {
+        // The target points to the low octet of RDLENGTH, which reads as a label of two octets. The
+        // root label after it is a trailing octet, which would be dropped.
+        let rdlength = OWNER + 2 + 9;
+        let mut wire = message(b"\xc0\x0c", Rtype::CNAME, &[0xc0, rdlength]);
+        wire.push(0);
         assert!(Message::parse(wire).is_err());
     }
 
