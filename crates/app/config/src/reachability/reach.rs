@@ -182,8 +182,9 @@ impl<'a> StageReachabilityModel<'a> {
         forward: &Located<ForwardConfig>,
         earlier: &[Located<ForwardConfig>],
     ) -> StageReachability {
-        let keeps =
-            |other: &ForwardConfig, name: &Name| other.covers(name) && !may_try_next_forward(other);
+        let keeps = |other: &ForwardConfig, name: &Name| {
+            covers_names_below(other, name) && !may_try_next_forward(other)
+        };
         let left = |name: &Name| forward.covers(name) && !earlier.iter().any(|it| keeps(it, name));
         let names = if forward.is_for_single_labels() {
             "names without a dot".to_owned()
@@ -273,7 +274,7 @@ impl<'a> StageReachabilityModel<'a> {
     /// Determines whether queries can reach a stage that runs after all `forward` directives.
     pub(super) fn check_last(&self, found: &DirectiveOccurrence<'_>) -> StageReachability {
         let forwards = &self.block.forward;
-        let is_left = |name: &Name| !forwards.iter().any(|forward| forward.covers(name));
+        let is_left = |name: &Name| !forwards.iter().any(|it| covers_names_below(it, name));
         let stage = self.check_stage(found.name, found.position, found.note.clone(), is_left);
         let taker = self
             .samples
@@ -437,6 +438,12 @@ fn rewrite_target(action: &RewriteAction) -> Option<Name> {
         NameMatch::Prefix(_) | NameMatch::Substring(_) | NameMatch::Pattern(_) => ".",
     };
     Some(zone.parse().unwrap_or_else(|_| Name::root()))
+}
+
+/// Returns whether `forward` handles the names just below a sample name too. `except` can leave it
+/// only its own name.
+fn covers_names_below(forward: &ForwardConfig, name: &Name) -> bool {
+    forward.covers(name) && !forward.except.iter().any(|zone| name.is_within(zone))
 }
 
 fn may_try_next_forward(forward: &ForwardConfig) -> bool {

@@ -173,6 +173,16 @@ fn unreachable_stages_are_marked() {
             ". { forward . 192.0.2.1 { except example.org }\n whoami\n }",
             &["forward", "whoami"],
         ),
+        // The first directive keeps only the name example.org itself.
+        (
+            "example.org { forward example.org 192.0.2.1 { except example.org }\n \
+             forward . 192.0.2.2\n }",
+            &["forward", "forward"],
+        ),
+        (
+            "example.org { forward example.org 192.0.2.1 { except example.org }\n whoami\n }",
+            &["forward", "whoami"],
+        ),
         // A zone outside the block.
         (
             "example.org { forward example.net 192.0.2.1\n }",
