@@ -59,10 +59,13 @@ pub(super) fn await_stored_host(state: &Path, node: &TestNode, other: &str) -> a
     })
 }
 
+/// Waits until `node` lists its own address, which can take a moment after its start, and returns it.
 pub(super) fn advertised_address(node: &TestNode) -> anyhow::Result<String> {
-    let own = node.members()?.into_iter().next();
-    own.and_then(|member| member.address)
-        .context("the member has no address")
+    eventually(|| {
+        let own = node.members()?.into_iter().next();
+        own.and_then(|member| member.address)
+            .context("the member has no address")
+    })
 }
 
 pub(super) fn command(node: &TestNode, line: &str) -> anyhow::Result<CommandOutput> {
