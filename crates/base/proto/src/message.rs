@@ -3,6 +3,7 @@
 mod compress;
 mod expand;
 mod fit;
+pub(crate) mod layout;
 mod reorder;
 mod validate;
 

@@ -1,7 +1,7 @@
 //! Decompression of RDATA, for copying a record into another message.
 
+use super::layout::RdataLayout;
 use super::{Record, expand_name};
-use crate::Rtype;
 
 impl Record<'_> {
     /// Returns the RDATA with its names decompressed, or `None` if a name is malformed.
@@ -11,25 +11,18 @@ impl Record<'_> {
         Some(expanded)
     }
 
-    /// Appends the RDATA to `out`, passing each decompressed name to `write_name`. Only the types
-    /// of RFC 1035 (and SRV, which early senders compressed) may hold compressed names (RFC 3597
-    /// §4); the RDATA of other types is copied as is. Returns `None` if a name is malformed.
+    /// Appends the RDATA to `out`, passing each decompressed name to `write_name`. Returns `None` if
+    /// a name is malformed.
     pub(super) fn expand(
         &self,
         out: &mut Vec<u8>,
         mut write_name: impl FnMut(&mut Vec<u8>, &[u8]),
     ) -> Option<()> {
         let rdata = self.rdata();
-        let (before, names) = match self.rtype {
-            Rtype::CNAME | Rtype::NS | Rtype::PTR | Rtype::DNAME => (0, 1),
-            Rtype::MX => (2, 1),
-            Rtype::SRV => (6, 1),
-            Rtype::SOA => (0, 2),
-            _ => (rdata.len(), 0),
-        };
-        out.extend_from_slice(rdata.get(..before)?);
-        let mut at = self.rdata_at + before;
-        for _ in 0..names {
+        let layout = RdataLayout::new(self.rtype, rdata.len());
+        out.extend_from_slice(rdata.get(..layout.before)?);
+        let mut at = self.rdata_at + layout.before;
+        for _ in 0..layout.names {
             write_name(out, &expand_name(self.message, at)?);
             at = crate::query::skip_name(self.message, at)?;
         }
@@ -41,6 +34,21 @@ impl Record<'_> {
 #[cfg(test)]
 mod tests {
     use crate::Message;
+
+    #[test]
+    fn the_names_of_the_obsolete_mail_types_are_expanded() {
+        // MD, MF, MB, MG, MR and MINFO.
+        for (rtype, names) in [(3, 1), (4, 1), (7, 1), (8, 1), (9, 1), (14, 2)] {
+            let mut wire = b"\0\x01\x80\0\0\x01\0\x01\0\0\0\0\x01a\0\0\xff\0\x01".to_vec();
+            wire.extend_from_slice(&[0xc0, 12, 0, rtype, 0, 1, 0, 0, 0, 60, 0, 2 * names]);
+            wire.extend_from_slice(&b"\xc0\x0c".repeat(names.into()));
+
+            let message = Message::parse(wire).unwrap();
+
+            let rdata = message.records().next().unwrap().expanded_rdata().unwrap();
+            assert_eq!(rdata, b"\x01a\0".repeat(names.into()), "type {rtype}");
+        }
+    }
 
     #[test]
     fn compressed_names_are_expanded() {

@@ -2,11 +2,12 @@
 //!
 //! Upstream responses are passed on in wire form, so a pointer loop or a name that overruns its
 //! RDATA would reach the next parser. Messages with such names are rejected (RFC 9267 §2, §5). So
-//! are messages in which a name points into octets that we rewrite (TTLs and addresses), because
-//! rewriting would corrupt the name.
+//! are messages in which a name points into octets that we rewrite (TTLs and addresses) or may drop
+//! (those after its record), because that would corrupt the name.
 
 use std::ops::Range;
 
+use super::layout::RdataLayout;
 use super::{MAX_POINTERS, RecordSpan};
 use crate::query::RawRecord;
 use crate::{HEADER_LEN, MAX_NAME, Rtype};
@@ -21,24 +22,18 @@ pub(super) fn has_valid_names(
     record: &RawRecord<'_>,
 ) -> bool {
     let is_stable = |octets: &Range<usize>| is_stable(message, before, record, octets);
-    let (fixed, names, after) = match record.rtype {
-        Rtype::CNAME | Rtype::NS | Rtype::PTR | Rtype::DNAME => (0, 1, 0),
-        Rtype::MX => (2, 1, 0),
-        Rtype::SRV => (6, 1, 0),
-        Rtype::SOA => (0, 2, 20),
-        _ => (0, 0, record.rdata.len()),
-    };
+    let layout = RdataLayout::new(record.rtype, record.rdata.len());
     if !record.root_owner && !is_qname(message, at) && name_end(message, at, is_stable).is_none() {
         return false;
     }
-    let mut next = record.end - record.rdata.len() + fixed;
-    for _ in 0..names {
+    let mut next = record.end - record.rdata.len() + layout.before;
+    for _ in 0..layout.names {
         match name_end(message, next, is_stable) {
             Some(end) => next = end,
             None => return false,
         }
     }
-    next + after == record.end
+    next + layout.after == record.end
 }
 
 /// Returns whether the name at `at` is a pointer to the question name, which is already validated.

@@ -4,6 +4,7 @@
 
 use crate::Rtype;
 use crate::message::expand_name;
+use crate::message::layout::{MB, MD, MF, MG, MINFO, MR};
 use crate::query::{RawRecord, skip_name};
 
 /// Returns the RDATA of `record` with its names decompressed, or `None` if a name is missing or
@@ -51,12 +52,6 @@ fn name_positions(rtype: Rtype, rdata: &[u8]) -> Option<(usize, usize)> {
     })
 }
 
-const MD: Rtype = Rtype(3);
-const MF: Rtype = Rtype(4);
-const MB: Rtype = Rtype(7);
-const MG: Rtype = Rtype(8);
-const MR: Rtype = Rtype(9);
-const MINFO: Rtype = Rtype(14);
 const RP: Rtype = Rtype(17);
 const AFSDB: Rtype = Rtype(18);
 const RT: Rtype = Rtype(21);

@@ -173,8 +173,8 @@ fn query_differs(octets: &[u8]) -> bool {
 }
 
 /// Returns whether a response may be a known difference from hickory: a question count other than
-/// one, a pointer in the question or into the header, or an OPT that is not owned by one zero
-/// octet.
+/// one, a pointer in the question or into the header, an OPT that is not owned by one zero octet, or
+/// a record of an obsolete mail type, whose names hickory does not read.
 fn response_differs(octets: &[u8], theirs: &op::Message) -> bool {
     let one_question = theirs.queries.len() == 1;
     let into_header = octets
@@ -184,5 +184,8 @@ fn response_differs(octets: &[u8], theirs: &op::Message) -> bool {
     let wire = theirs.queries.first().map(|q| strategy::wire(&q.name));
     let compressed = wire.is_some_and(|wire| !octets[HEADER_LEN..].starts_with(&wire));
     let opt_of_another_name = theirs.edns.is_some() && !opt_of_the_root;
-    !one_question || into_header || compressed || opt_of_another_name
+    let has_mail_type = theirs
+        .all_sections()
+        .any(|record| matches!(u16::from(record.record_type()), 3 | 4 | 7..=9 | 14));
+    !one_question || into_header || compressed || opt_of_another_name || has_mail_type
 }
