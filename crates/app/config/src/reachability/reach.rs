@@ -183,9 +183,10 @@ impl<'a> StageReachabilityModel<'a> {
         earlier: &[Located<ForwardConfig>],
     ) -> StageReachability {
         let keeps = |other: &ForwardConfig, name: &Name| {
-            covers_names_below(other, name) && !may_try_next_forward(other)
+            covers_all(other, name) && !may_try_next_forward(other)
         };
-        let left = |name: &Name| forward.covers(name) && !earlier.iter().any(|it| keeps(it, name));
+        let left =
+            |name: &Name| covers_any(forward, name) && !earlier.iter().any(|it| keeps(it, name));
         let names = if forward.is_for_single_labels() {
             "names without a dot".to_owned()
         } else {
@@ -205,7 +206,7 @@ impl<'a> StageReachabilityModel<'a> {
             let first_taker = self
                 .samples
                 .iter()
-                .filter(|name| forward.covers(name))
+                .filter(|name| covers_any(forward, name))
                 .find_map(|name| earlier.iter().find(|it| keeps(it, name)));
             match first_taker {
                 Some(taker) if !self.samples.iter().any(left) => Some(taker),
@@ -274,7 +275,7 @@ impl<'a> StageReachabilityModel<'a> {
     /// Determines whether queries can reach a stage that runs after all `forward` directives.
     pub(super) fn check_last(&self, found: &DirectiveOccurrence<'_>) -> StageReachability {
         let forwards = &self.block.forward;
-        let is_left = |name: &Name| !forwards.iter().any(|it| covers_names_below(it, name));
+        let is_left = |name: &Name| !forwards.iter().any(|forward| covers_all(forward, name));
         let stage = self.check_stage(found.name, found.position, found.note.clone(), is_left);
         let taker = self
             .samples
@@ -440,10 +441,21 @@ fn rewrite_target(action: &RewriteAction) -> Option<Name> {
     Some(zone.parse().unwrap_or_else(|_| Name::root()))
 }
 
-/// Returns whether `forward` handles the names just below a sample name too. `except` can leave it
-/// only its own name.
+/// Returns whether `forward` handles a sample name and also the names just below it.
+fn covers_all(forward: &ForwardConfig, name: &Name) -> bool {
+    forward.covers(name) && covers_names_below(forward, name)
+}
+
+/// Returns whether `forward` handles a sample name or the names just below it.
+fn covers_any(forward: &ForwardConfig, name: &Name) -> bool {
+    forward.covers(name) || covers_names_below(forward, name)
+}
+
+/// Returns whether `forward` handles the names just below `name`. This can differ from `name` itself,
+/// because `except` spares the directive's own name, and `single-label` matches no longer names.
 fn covers_names_below(forward: &ForwardConfig, name: &Name) -> bool {
-    forward.covers(name) && !forward.except.iter().any(|zone| name.is_within(zone))
+    let is_in_zone = name.is_within(&forward.from) || forward.merged_zone_of(name).is_some();
+    is_in_zone && !forward.except.iter().any(|zone| name.is_within(zone))
 }
 
 fn may_try_next_forward(forward: &ForwardConfig) -> bool {

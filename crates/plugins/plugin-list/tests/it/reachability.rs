@@ -183,6 +183,19 @@ fn unreachable_stages_are_marked() {
             "example.org { forward example.org 192.0.2.1 { except example.org }\n whoami\n }",
             &["forward", "whoami"],
         ),
+        // `single-label` matches the name lan, but no name below it.
+        (
+            ". { forward single-label 192.0.2.1\n forward lan 192.0.2.2\n }",
+            &["forward", "forward"],
+        ),
+        (
+            "lan { forward single-label 192.0.2.1\n whoami\n }",
+            &["forward", "whoami"],
+        ),
+        (
+            "lan { forward . 192.0.2.1 { except single-label }\n }",
+            &["forward"],
+        ),
         // A zone outside the block.
         (
             "example.org { forward example.net 192.0.2.1\n }",
