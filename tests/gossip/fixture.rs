@@ -59,7 +59,7 @@ pub(super) fn await_stored_host(state: &Path, node: &TestNode, other: &str) -> a
     })
 }
 
-/// Waits until `node` lists its own address, which can take a moment after its start, and returns it.
+/// Waits until `node` lists its own address, and returns it.
 pub(super) fn advertised_address(node: &TestNode) -> anyhow::Result<String> {
     eventually(|| {
         let own = node.members()?.into_iter().next();
