@@ -1,6 +1,6 @@
 //! The situations that every directive with state goes through.
 
-use std::fs::{self, Permissions};
+use std::fs::{self, File, Permissions};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
@@ -88,6 +88,8 @@ pub(super) fn it_ends_when_removed_and_starts_when_added_again(setup: Setup) -> 
     let mut server = site.start(site.command(), "")?;
     server.reload(&(block("bind 127.0.0.1", "") + ADMIN_BLOCK))?;
     ensure!(server.ports.address(NAME)?.is_none());
+    // A writer keeps the lock of its file until it has written the rest, which may be after the reload.
+    eventually(|| site.ensure_no_file_is_locked())?;
     server.reload(&site.corefile(""))?;
     Client::local(&server).expect(&site.instance)?;
     server.end()
@@ -247,6 +249,17 @@ impl Site {
         let server = TestServer::launch(command, &self.corefile(other))?;
         Client::local(&server).expect(&self.instance)?;
         Ok(server)
+    }
+
+    fn ensure_no_file_is_locked(&self) -> anyhow::Result<()> {
+        for entry in fs::read_dir(&self.instance.directory)? {
+            let path = entry?.path();
+            if path.is_file() {
+                let is_free = File::open(&path)?.try_lock().is_ok();
+                ensure!(is_free, "{} is locked", path.display());
+            }
+        }
+        Ok(())
     }
 }
 
