@@ -275,6 +275,8 @@ pub(crate) fn alpn_protocols(scheme: ServerBlockScheme) -> &'static [&'static st
 
 #[cfg(test)]
 mod tests {
+    use portolan_testkit::servers::free_address;
+
     use super::*;
 
     #[test]
@@ -350,11 +352,10 @@ mod tests {
 
     /// Returns a loopback address with a free port.
     fn free_addr() -> ListenAddr {
-        let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
         ListenAddr {
             ip: Some(IpAddr::V4(Ipv4Addr::LOCALHOST)),
             scope: 0,
-            port: socket.local_addr().unwrap().port(),
+            port: free_address().port(),
             scheme: ServerBlockScheme::Dns,
         }
     }
