@@ -1,4 +1,4 @@
-//! Names from [hosts files](hosts) and [Traefik files](traefik).
+//! Names from [hosts files](hosts).
 //!
 //! A task loads the files of one directive, monitors them, and sends the changes to the record
 //! table as [`RecordChangeBatch`](portolan_table::RecordChangeBatch)es. It knows nothing about
@@ -11,7 +11,6 @@ mod fixture;
 pub mod hosts;
 mod problems;
 mod sink;
-pub mod traefik;
 
 pub use hosts::{HostsFileConfig, HostsMetrics, HostsTask};
 pub use sink::FileTaskHandle;

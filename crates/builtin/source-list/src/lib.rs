@@ -12,5 +12,5 @@ pub static SOURCES: &[SourceDefinition] = &[
     SourceDefinition::of::<portolan_pool::PoolDirectives>(),
     SourceDefinition::of::<portolan_kubernetes::K8sGateway>(),
     SourceDefinition::of::<portolan_docker_cluster::DockerClusterSettings>(),
-    SourceDefinition::of::<portolan_files::traefik::TraefikExternals>(),
+    SourceDefinition::of::<portolan_proxies::traefik::TraefikExternals>(),
 ];

@@ -5,7 +5,7 @@ use portolan_config::{
     ValidatedConfig, load_corefile,
 };
 use portolan_files::HostsFileConfig;
-use portolan_files::traefik::TraefikExternals;
+use portolan_proxies::traefik::TraefikExternals;
 
 struct FakeEnvironment<'a>(&'a [(&'a str, &'a str)]);
 
