@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use portolan_file_watch::{FileMonitor, FileTaskError};
+use portolan_source::RowSender;
 use portolan_table::{LoadState, RecordChangeBatch, SourceRecordsUpdate};
 use tokio::sync::{mpsc, watch};
 
@@ -22,11 +23,7 @@ pub struct FileTaskHandle {
 /// readiness.
 #[derive(Debug)]
 pub(crate) struct FileRecordSink {
-    /// The channel to the record table.
-    changes: mpsc::Sender<RecordChangeBatch>,
-    state: watch::Sender<LoadState>,
-    /// The state that follows from the batches that have been sent.
-    sent: LoadState,
+    rows: RowSender,
     /// Publishes the set of files that cannot be parsed.
     broken: watch::Sender<BTreeSet<Arc<str>>>,
     bad_lines: watch::Sender<BTreeMap<Arc<str>, usize>>,
@@ -36,14 +33,12 @@ impl FileRecordSink {
     /// Creates a sink and the handle that observes it.
     pub(crate) fn new(changes: mpsc::Sender<RecordChangeBatch>) -> (Self, FileTaskHandle) {
         let sink = Self {
-            changes,
-            state: watch::Sender::default(),
-            sent: LoadState::Starting,
+            rows: RowSender::new(changes),
             broken: watch::Sender::default(),
             bad_lines: watch::Sender::default(),
         };
         let handle = FileTaskHandle {
-            state: sink.state.subscribe(),
+            state: sink.rows.state(),
             broken: sink.broken.subscribe(),
             bad_lines: sink.bad_lines.subscribe(),
         };
@@ -76,50 +71,30 @@ impl FileRecordSink {
 
     /// Returns whether no batch of changes has been sent to the record table yet.
     pub(crate) fn is_fresh(&self) -> bool {
-        self.sent == LoadState::Starting
+        self.rows.is_fresh()
     }
 
-    /// Sends `changes`, and advances the state once they are served. `has_inputs` tells whether all that they
-    /// need is there, other than the files of `monitor`.
+    /// Returns a future that ends when the first contents of the files are served.
+    pub(crate) fn first_load(&self) -> impl Future<Output = ()> + use<> {
+        self.rows.first_load()
+    }
+
+    /// Sends `changes`, and advances the state once they are served.
     pub(crate) async fn publish(
         &mut self,
         changes: Vec<SourceRecordsUpdate>,
         monitor: &FileMonitor,
-        has_inputs: bool,
     ) -> Result<(), FileTaskError> {
-        let reached = if !has_inputs || self.has_broken_files() || !monitor.has_read_required() {
+        let reached = if self.has_broken_files() || !monitor.has_read_required() {
             LoadState::Partial
         } else if monitor.has_read_all() {
             LoadState::Complete
         } else {
             LoadState::Reduced
         };
-        let state = self.state.clone();
-        let published =
-            (reached > self.sent).then(|| Box::new(move || reached.announce(&state)) as _);
-        self.sent = self.sent.max(reached);
-        if changes.is_empty() && published.is_none() {
-            return Ok(());
-        }
-        let batch = RecordChangeBatch {
-            changes,
-            published,
-            ..RecordChangeBatch::default()
-        };
-        self.changes
-            .send(batch)
+        self.rows
+            .send(changes, reached)
             .await
             .map_err(|_| FileTaskError::NoReceiver)
-    }
-}
-
-impl FileTaskHandle {
-    /// Waits until the first contents of the files are served.
-    pub(crate) async fn first_load(mut self) {
-        drop(
-            self.state
-                .wait_for(|state| *state > LoadState::Starting)
-                .await,
-        );
     }
 }

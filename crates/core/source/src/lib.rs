@@ -18,6 +18,7 @@ mod context;
 mod effects;
 mod inspector;
 mod lookup;
+mod sender;
 mod started;
 
 use std::fmt::Debug;
@@ -35,6 +36,7 @@ pub use self::context::{SourceContext, SourceServices};
 pub use self::effects::{Publishing, SourceEffects, SourceUsage};
 pub use self::inspector::{FileSearch, GroupStatus, NameMention, SourceInspector};
 pub use self::lookup::{LayerRole, LookupSettings, SourceLayer};
+pub use self::sender::RowSender;
 pub use self::started::{ReadinessGate, StartedSource};
 
 /// The settings of a directive that puts names into the record table.

@@ -67,7 +67,7 @@ impl HostsTask {
             reporter: ProblemReporter::new(),
         };
         let target = task.monitor.target();
-        let first_load = handle.clone().first_load();
+        let first_load = task.sink.first_load();
         tasks.spawn(problems::supervise(target, first_load, task.run()));
         handle
     }
@@ -165,7 +165,7 @@ impl HostsTask {
                 "hosts loaded"
             );
         }
-        self.sink.publish(changes, &self.monitor, true).await
+        self.sink.publish(changes, &self.monitor).await
     }
 
     /// Parses the inline lines of the configuration, or returns `None` if there are none.
