@@ -85,8 +85,23 @@ impl FileMonitor {
         &mut self,
         parse: impl Fn(&str, &[u8]) -> P + Send + 'static,
     ) -> Result<FileScanResult<P>, FileTaskError> {
+        let target = self.target();
+        let list_all = move || {
+            let list = |path: &String| paths::list(path, &target.selection);
+            target.paths.iter().map(list).collect()
+        };
+        self.scan_with(list_all, parse).await
+    }
+
+    /// Scans like [`scan`](Self::scan), but `list` returns the listing of each path, and may block. This
+    /// suits formats whose files name each other.
+    pub async fn scan_with<P: Send + 'static>(
+        &mut self,
+        list: impl FnOnce() -> Vec<PathListing> + Send + 'static,
+        parse: impl Fn(&str, &[u8]) -> P + Send + 'static,
+    ) -> Result<FileScanResult<P>, FileTaskError> {
         let before = self.unreadable_paths();
-        let listings = self.list_paths().await?;
+        let listings = self.list_paths(list).await?;
         self.directories.clear();
         for listing in &listings {
             if let PathListing::Files { below, .. } = listing {
@@ -191,6 +206,12 @@ impl FileMonitor {
         self.files.forget();
     }
 
+    /// Makes the next scan accept new files at once, as the first one does. That is for the files that
+    /// those of the first scan include.
+    pub fn skip_settling(&mut self) {
+        self.files.skip_settling();
+    }
+
     /// Returns the loaded files, in the order of the configured paths.
     pub fn in_order(&self) -> Vec<Arc<str>> {
         self.files.in_order()
@@ -212,19 +233,17 @@ impl FileMonitor {
     }
 
     /// Lists the files of each path, and determines the paths to watch.
-    async fn list_paths(&mut self) -> Result<Vec<PathListing>, FileTaskError> {
+    async fn list_paths(
+        &mut self,
+        list: impl FnOnce() -> Vec<PathListing> + Send + 'static,
+    ) -> Result<Vec<PathListing>, FileTaskError> {
         let target = Arc::clone(&self.target);
         let (listings, watch_paths, has_unread_siblings, stale) = blocking(move || {
+            let listings = list();
             let mut watch_paths = WatchPaths::default();
-            let listings: Vec<_> = target
-                .paths
-                .iter()
-                .map(|path| {
-                    let listing = paths::list(path, &target.selection);
-                    watch_paths.add_configured(path, &listing);
-                    listing
-                })
-                .collect();
+            for (path, listing) in target.paths.iter().zip(&listings) {
+                watch_paths.add_configured(path, listing);
+            }
             let stale = stale_mounts(&listings);
             (listings, watch_paths, has_unread_siblings(&target), stale)
         })

@@ -120,7 +120,7 @@ pub(crate) fn pattern_base(path: &str) -> PathBuf {
 }
 
 /// Returns whether a path contains a wildcard.
-pub(crate) fn is_pattern(path: &str) -> bool {
+pub fn is_pattern(path: &str) -> bool {
     path.contains(['*', '?', '['])
 }
 
@@ -312,7 +312,7 @@ fn is_left_over(name: &str) -> bool {
 }
 
 /// Returns whether an error means that the path does not exist.
-fn is_absent(error: &io::Error) -> bool {
+pub fn is_absent(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory)
 }
 

@@ -17,7 +17,8 @@ use crate::watch::WatchError;
 
 /// The kind of problem raised for a path that does not exist.
 pub const FILE_MISSING: ProblemKind = ProblemKind::warning("file_missing");
-pub(crate) const FILE_UNREADABLE: ProblemKind = ProblemKind::warning("file_unreadable");
+/// The kind of problem raised for a path that cannot be read.
+pub const FILE_UNREADABLE: ProblemKind = ProblemKind::warning("file_unreadable");
 /// The kind of problem raised for a file or directory that exceeds a limit.
 pub const FILE_TOO_LARGE: ProblemKind = ProblemKind::warning("file_too_large");
 pub(crate) const FILE_LOADING: ProblemKind = ProblemKind::warning("file_loading");

@@ -263,6 +263,11 @@ impl FileTracker {
         }
     }
 
+    /// Makes the next scan accept new files without waiting for them to settle.
+    pub(crate) fn skip_settling(&mut self) {
+        self.started = false;
+    }
+
     /// Returns the earliest time at which a timer requires another scan, if any.
     pub(crate) fn deadline(&self) -> Option<Instant> {
         self.entries
