@@ -26,6 +26,7 @@ pub mod directive;
 mod discovery;
 mod gossip;
 mod join_errors;
+mod joined;
 mod joiner;
 mod known_hosts;
 mod local_sources;

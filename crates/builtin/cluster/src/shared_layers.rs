@@ -10,6 +10,7 @@ use portolan_table::{
 };
 use tokio::sync::Notify;
 
+use crate::joined::{JoinedLayer, JoinedNames};
 use crate::local_sources::LocalSourceIds;
 
 /// A layer of the record table whose names the other members serve too.
@@ -19,6 +20,8 @@ pub struct SharedLayer {
     pub layer: TableLayerId,
     /// The number of labels that its wildcards match.
     pub wildcard_depth: WildcardDepth,
+    /// Whether it also gets the rows of other members that have the same names.
+    pub is_joined: bool,
     /// Its rows.
     pub feed: RecordChangeFeed,
 }
@@ -60,6 +63,24 @@ impl SharedLayers {
         }
         self.layers
             .extend(layers.into_iter().map(|layer| (layer.layer, layer)));
+    }
+
+    /// Returns the names that the joined layers share now.
+    pub(crate) fn joined_names(&self) -> JoinedNames {
+        let joined = self
+            .layers
+            .values()
+            .filter(|layer| layer.is_joined)
+            .map(|layer| {
+                let sources = self.take(layer.layer, &layer.feed.subscribe(Arc::default()));
+                let rows = sources.iter().flat_map(|(_, rows)| rows.iter());
+                JoinedLayer {
+                    layer: layer.layer,
+                    wildcard_depth: layer.wildcard_depth,
+                    names: rows.map(|row| row.owner.clone()).collect(),
+                }
+            });
+        JoinedNames(joined.collect())
     }
 
     /// Takes the changed sources of a layer, each with only its shared rows.
@@ -191,6 +212,7 @@ mod tests {
         SharedLayer {
             layer,
             wildcard_depth: WildcardDepth::One,
+            is_joined: false,
             feed,
         }
     }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use portolan_corefile::host_ip::HostAddresses;
 use portolan_health::HealthProber;
 use portolan_host_network::HostAddressContext;
 use portolan_proto::Name;
@@ -57,6 +58,9 @@ pub struct SourceContext<'a> {
     /// The names of this host as a name server of the block's zones, if the source
     /// [serves them](crate::SourceEffects::serves_name_servers).
     pub name_servers: &'a [Name],
+    /// The addresses to which the containers of the block point, if it has some and the source
+    /// [follows them](crate::SourceEffects::follows_containers).
+    pub container_host: Option<&'a HostAddresses>,
     /// The store for the records that it wants published, if a publisher or another member may read them.
     pub desired: Option<DesiredRecordStore>,
     /// Whether publishers may want all of its names, and not only those that ask to be published.

@@ -14,6 +14,8 @@ pub struct SourceEffects<'a> {
     pub publishing: Publishing,
     /// The addresses of this host to which its names point.
     pub host: Option<&'a HostAddresses>,
+    /// Whether its names point to the [addresses of the block's containers](crate::SourceContext::container_host).
+    pub follows_containers: bool,
     /// The first place at which it uses the public address of `wan-address`.
     pub public_address_use: Option<&'a SourcePosition>,
     /// Whether it gives this host's address to the name servers of the block's zones.
@@ -41,7 +43,7 @@ pub enum SourceUsage {
 /// The way in which the names of a source reach the publishers of its server block.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Publishing {
-    /// Publishers with `names all` get the rows of its first layer.
+    /// Publishers with `names all` get the rows of its layers.
     #[default]
     Rows,
     /// Publishers with `names all` get what it writes to [`desired`](crate::SourceContext::desired).

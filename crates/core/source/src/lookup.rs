@@ -43,6 +43,8 @@ pub enum LayerRole {
     /// It is searched at the place of its directive. If its server block has a cluster, the other members
     /// serve its names too, unless they have them themselves.
     Shared,
+    /// It is shared in the same way, but a name that other members share too gets their addresses as well.
+    Joined,
     /// It is searched at the place of its directive, and has the rows of that layer of all members. Only
     /// the directive that configures the cluster has one, with a [`Derived`](Self::Derived) layer.
     Merged,
@@ -54,6 +56,13 @@ pub enum LayerRole {
     Received,
     /// It has an ID, but the table does not have it and ignores its rows.
     Absent,
+}
+
+impl LayerRole {
+    /// Returns whether the other members serve its names in their [`Received`](Self::Received) layers.
+    pub fn is_shared(self) -> bool {
+        matches!(self, Self::Shared | Self::Joined)
+    }
 }
 
 impl Default for LookupSettings<'_> {

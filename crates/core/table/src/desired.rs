@@ -80,15 +80,15 @@ pub type DesiredRecordsBySource = BTreeMap<RecordSource, Arc<[DesiredRecord]>>;
 /// names for publishing.
 #[derive(Clone, Default)]
 pub struct PublishedRecordSource {
-    /// The subscription to the source's rows in the record table, for sources that do not produce
+    /// The rows of each of the source's layers in the record table, for sources that do not produce
     /// records to publish themselves.
-    pub feed: RecordChangeFeed,
+    pub feeds: Vec<RecordChangeFeed>,
     /// The records that this source alone requests to publish.
     pub own: DesiredRecordStore,
     /// The merged records to publish for the whole server block, if this is its primary source.
     /// They survive a reload as long as the source does.
     pub collected: DesiredRecordStore,
-    /// Whether the rows in `feed` point to the public address, so that a missing address family may only be
+    /// Whether the rows in `feeds` point to the public address, so that a missing address family may only be
     /// unknown so far.
     pub follows_public_address: bool,
 }

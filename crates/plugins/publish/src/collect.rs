@@ -10,8 +10,8 @@ use portolan_proto::{Name, Rtype};
 use portolan_runtime::Tasks;
 use portolan_table::{
     DesiredRecord, DesiredRecordStore, DesiredRecords, DesiredRecordsBySource, LoadState,
-    PublishPrecedence, PublishedRecordSource, RecordFeedSubscription, RecordPriority, RecordRow,
-    SourceLoad, all_named,
+    PublishPrecedence, PublishedRecordSource, RecordChangeFeed, RecordFeedSubscription,
+    RecordPriority, RecordRow, SourceLoad, all_named,
 };
 use tokio::sync::{Notify, watch};
 use tokio::time::timeout;
@@ -63,8 +63,9 @@ impl DesiredRecordCollector {
         }
         let changed = Arc::new(Notify::new());
         let listen = |it: &PublishedRecordSource| {
+            let subscribe = |feed: &RecordChangeFeed| feed.subscribe(Arc::clone(&changed));
             (
-                it.feed.subscribe(Arc::clone(&changed)),
+                it.feeds.iter().map(subscribe).collect::<Vec<_>>(),
                 DesiredRecordsBySource::new(),
                 it.follows_public_address,
             )
@@ -75,8 +76,10 @@ impl DesiredRecordCollector {
             // An input becomes complete after its records have arrived, so this is read first.
             let missing = first_incomplete(&self.loads);
             let layers = feeds.iter_mut().zip(&mut own).map(
-                |((feed, rows, follows_public_address), own)| {
-                    update(rows, feed, *follows_public_address);
+                |((subscriptions, rows, follows_public_address), own)| {
+                    for subscription in subscriptions {
+                        update(rows, subscription, *follows_public_address);
+                    }
                     let mut wanted = own.borrow_and_update().by_source.clone();
                     wanted.extend(rows.clone());
                     wanted

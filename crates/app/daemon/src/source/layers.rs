@@ -63,7 +63,7 @@ pub(crate) fn searched_layers(
             let networks = match (&own_networks, layer.role) {
                 (Some(networks), _) => Some(networks.clone()),
                 // The other members select among these addresses as they do for their containers.
-                (None, LayerRole::Shared) => block_networks.clone(),
+                (None, role) if role.is_shared() => block_networks.clone(),
                 (None, _) => block_networks.as_ref().map(|_| ClientNetworks::OnlyVpn),
             };
             let searched = LocalRecordLayer {
@@ -83,7 +83,11 @@ pub(crate) fn searched_layers(
 
 fn search_rank(role: LayerRole) -> u8 {
     match role {
-        LayerRole::Local | LayerRole::Shared | LayerRole::Merged | LayerRole::Absent => 0,
+        LayerRole::Local
+        | LayerRole::Shared
+        | LayerRole::Joined
+        | LayerRole::Merged
+        | LayerRole::Absent => 0,
         LayerRole::Derived => 1,
         LayerRole::Received => 2,
     }

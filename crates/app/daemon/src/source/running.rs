@@ -77,7 +77,7 @@ impl RunningRecordSource {
         let began = Instant::now();
         let ids = &surroundings.layer_ids;
         let mut publish_input = new_publish_input(setup);
-        let layers = add_layers(setup, ids, publish_input.as_ref(), &services.builder).await;
+        let layers = add_layers(setup, ids, publish_input.as_mut(), &services.builder).await;
         let cluster = surroundings
             .member
             .and_then(|member| ClusterConnection::attach(member, &layers, &services.builder));
@@ -100,6 +100,7 @@ impl RunningRecordSource {
             layers: ids,
             block: block.subscribe(),
             name_servers: &setup.name_servers,
+            container_host: setup.container_host.as_ref(),
             desired: match &publish_input {
                 Some(input) => Some(input.own.clone()),
                 None => desired.clone(),
@@ -151,11 +152,12 @@ impl RunningRecordSource {
     pub(crate) fn shared_layers(&self) -> impl Iterator<Item = SharedLayer> {
         self.layers
             .iter()
-            .filter(|layer| layer.role == LayerRole::Shared)
+            .filter(|layer| layer.role.is_shared())
             .filter_map(|layer| {
                 Some(SharedLayer {
                     layer: layer.id,
                     wildcard_depth: layer.wildcard_depth,
+                    is_joined: layer.role == LayerRole::Joined,
                     feed: layer.feed.clone()?,
                 })
             })
@@ -172,7 +174,7 @@ impl RunningRecordSource {
             definition: self.definition,
             layer: self.first_layer(),
             layers: self.layer_ids().collect(),
-            is_shared: self.has_role(LayerRole::Shared) || self.has_role(LayerRole::Merged),
+            is_shared: self.has_shared_layer() || self.has_role(LayerRole::Merged),
             inspector: Arc::clone(self.inspector()),
         }
     }
@@ -253,7 +255,7 @@ impl RunningRecordSource {
         };
         let shared_loads = all
             .iter()
-            .filter(|source| source.has_role(LayerRole::Shared))
+            .filter(|source| source.has_shared_layer())
             .flat_map(|source| source.loads().iter().cloned())
             .collect();
         cluster.announce(
@@ -262,6 +264,10 @@ impl RunningRecordSource {
             self.publish_input(),
             &self.tasks,
         );
+    }
+
+    fn has_shared_layer(&self) -> bool {
+        self.layers.iter().any(|layer| layer.role.is_shared())
     }
 
     fn has_role(&self, role: LayerRole) -> bool {
@@ -317,7 +323,10 @@ fn new_publish_input(setup: &SourceSetup) -> Option<PublishedRecordSource> {
     if setup.collecting_publishers.is_empty() {
         return None;
     }
-    let host = setup.source.effects().host;
+    let host = setup
+        .container_host
+        .as_ref()
+        .or_else(|| setup.source.effects().host);
     Some(PublishedRecordSource {
         follows_public_address: host.is_some_and(|host| host.public.contains(&AddressTarget::Wan)),
         ..PublishedRecordSource::default()
@@ -328,26 +337,27 @@ fn new_publish_input(setup: &SourceSetup) -> Option<PublishedRecordSource> {
 async fn add_layers(
     setup: &SourceSetup,
     ids: &[TableLayerId],
-    publish_input: Option<&PublishedRecordSource>,
+    publish_input: Option<&mut PublishedRecordSource>,
     builder: &TableBuilderHandle,
 ) -> Vec<RunningLayer> {
     let declared = setup.source.layers();
     let is_merged = declared.iter().any(|layer| layer.role == LayerRole::Merged);
-    let mut published_feed = match setup.source.effects().publishing {
-        Publishing::Rows => publish_input.map(|input| input.feed.clone()),
+    let mut published_feeds = match setup.source.effects().publishing {
+        Publishing::Rows => publish_input.map(|input| &mut input.feeds),
         Publishing::DesiredRecords | Publishing::ByDefault => None,
     };
 
     let mut layers = Vec::new();
     for (&id, layer) in ids.iter().zip(declared) {
         let is_announced = match layer.role {
-            LayerRole::Shared | LayerRole::Merged => true,
+            LayerRole::Shared | LayerRole::Joined | LayerRole::Merged => true,
             LayerRole::Derived => is_merged,
             LayerRole::Local | LayerRole::Received | LayerRole::Absent => false,
         };
-        let feed = published_feed
-            .take()
-            .or_else(|| is_announced.then(RecordChangeFeed::default));
+        let feed = (is_announced || published_feeds.is_some()).then(RecordChangeFeed::default);
+        if let Some(feeds) = &mut published_feeds {
+            feeds.extend(feed.clone());
+        }
         if layer.role != LayerRole::Absent {
             let options = TableLayerOptions {
                 wildcard_depth: layer.wildcard_depth,

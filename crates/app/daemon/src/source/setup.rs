@@ -3,6 +3,7 @@
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use portolan_config::ServerBlock;
+use portolan_corefile::host_ip::HostAddresses;
 use portolan_proto::Name;
 use portolan_source::{ConfiguredSource, Publishing};
 
@@ -12,6 +13,8 @@ pub(crate) struct SourceSetup {
     pub(crate) source: ConfiguredSource,
     /// The names of this host as a name server of the block's zones, if the source serves them.
     pub(super) name_servers: Vec<Name>,
+    /// The addresses of the block's containers, if the source follows them.
+    pub(super) container_host: Option<HostAddresses>,
     /// Whether a publisher takes the records that ask to be published.
     pub(super) is_published: bool,
     /// The publishers for which the source's records are merged with those of the block's other sources.
@@ -31,11 +34,16 @@ impl SourceSetup {
         } else {
             Vec::new()
         };
+        let container_host = match block.docker_cluster() {
+            Some(containers) if effects.follows_containers => Some(containers.docker.host.clone()),
+            _ => None,
+        };
         let is_published = effects.publishing == Publishing::ByDefault && block.publishes();
         let publishes_all_names = block.plugins.any(|effects| effects.publishes_all_names);
         Self {
             source: source.clone(),
             name_servers,
+            container_host,
             is_published,
             collecting_publishers: if is_published || publishes_all_names {
                 collecting_publishers(block)
@@ -57,6 +65,7 @@ impl PartialEq for SourceSetup {
     fn eq(&self, other: &Self) -> bool {
         self.source.runs_like(&other.source)
             && self.name_servers == other.name_servers
+            && self.container_host == other.container_host
             && self.is_published == other.is_published
             && self.collecting_publishers == other.collecting_publishers
     }

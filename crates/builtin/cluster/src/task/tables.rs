@@ -15,6 +15,7 @@ use super::desired::LocalDesiredRecords;
 use super::{ClusterTask, now};
 use crate::attachment::{TableAttachmentStage, TableAttachmentState};
 use crate::collisions::NameCollisionDetector;
+use crate::joined::JoinedNames;
 use crate::local_sources::LocalSourceIds;
 use crate::shared_layers::SharedLayerAnnouncer;
 
@@ -25,6 +26,7 @@ pub(super) struct TableConnection {
     /// The replication keys of our record sources with names derived from name patterns.
     derived_keys: LocalSourceIds,
     shared_layers: SharedLayerAnnouncer,
+    joined: JoinedNames,
     /// Detects derived names that collide with those of other members.
     pub(super) collisions: NameCollisionDetector,
     /// The record table layers that have already been sent the other members' records.
@@ -58,11 +60,14 @@ impl ClusterTask {
         let changed = &self.shared.changed;
         let mut changes = self.tables.take_local_changes(layer, changed);
         let shared_layers = Arc::clone(&self.shared.shared_layers.lock());
-        changes.extend(
-            self.tables
-                .shared_layers
-                .take_changes(shared_layers, changed),
-        );
+        let shared_changes = self
+            .tables
+            .shared_layers
+            .take_changes(Arc::clone(&shared_layers), changed);
+        if !shared_changes.is_empty() {
+            self.join(shared_layers.joined_names()).await;
+        }
+        changes.extend(shared_changes);
         for LocalRecordChange { key, origin, rows } in &changes {
             self.tables.collisions.note(None, *key, origin, rows);
         }
@@ -76,6 +81,25 @@ impl ClusterTask {
         }
     }
 
+    /// Replaces the joined names, and moves the rows of other members that now belong into another layer.
+    async fn join(&mut self, joined: JoinedNames) {
+        let before = std::mem::replace(&mut self.tables.joined, joined);
+        let joined = &self.tables.joined;
+        if before == *joined {
+            return;
+        }
+        let mut moved = self.replication.served_remote_records();
+        moved.retain(|change| {
+            shared_wildcard_depth(change.key).is_some_and(|depth| {
+                let has_moved = |row| before.layer_for(row, depth) != joined.layer_for(row, depth);
+                change.rows.iter().any(has_moved)
+            })
+        });
+        for layer in &self.tables.layers {
+            send_to_table(layer, &moved, joined).await;
+        }
+    }
+
     /// Forgets the detached layers, and sends the records of all other members to the new ones.
     async fn follow_attachments(&mut self) {
         let layers = {
@@ -85,7 +109,8 @@ impl ClusterTask {
         };
         for layer in &layers {
             if !self.tables.has_layer(layer) {
-                send_to_table(layer, &self.replication.served_remote_records()).await;
+                let records = self.replication.served_remote_records();
+                send_to_table(layer, &records, &self.tables.joined).await;
             }
         }
         self.tables.layers = layers;
@@ -98,6 +123,7 @@ impl TableConnection {
             explicit_keys: LocalSourceIds::default(),
             derived_keys: LocalSourceIds::with_bits(DERIVED_KEY_BIT),
             shared_layers: SharedLayerAnnouncer::default(),
+            joined: JoinedNames::default(),
             collisions: NameCollisionDetector::default(),
             layers: Vec::new(),
             announced: None,
@@ -123,7 +149,7 @@ impl TableConnection {
             );
         }
         for layer in &self.layers {
-            send_to_table(layer, changes).await;
+            send_to_table(layer, changes, &self.joined).await;
         }
     }
 
@@ -176,26 +202,37 @@ impl TableConnection {
 }
 
 /// Sends other members' record changes to the record table layers of `to`.
-async fn send_to_table(to: &TableAttachmentState, changes: &[RemoteRecordChange]) {
+async fn send_to_table(
+    to: &TableAttachmentState,
+    changes: &[RemoteRecordChange],
+    joined: &JoinedNames,
+) {
     if changes.is_empty() {
         return;
     }
-    let to_update = |change: &RemoteRecordChange| SourceRecordsUpdate {
-        layer: match shared_wildcard_depth(change.key) {
-            Some(WildcardDepth::Any) => to.received.any_depth,
-            Some(WildcardDepth::One) => to.received.one_label,
-            None if is_derived(change.key) => to.derived.layer,
-            None => to.written.layer,
-        },
-        source: RecordSource::Remote {
+    let to_updates = |change: &RemoteRecordChange| {
+        let rows = &change.rows;
+        let parts = match shared_wildcard_depth(change.key) {
+            Some(depth @ WildcardDepth::Any) => joined.divide(rows, depth, to.received.any_depth),
+            Some(depth @ WildcardDepth::One) => joined.divide(rows, depth, to.received.one_label),
+            None if is_derived(change.key) => vec![(to.derived.layer, rows.clone())],
+            None => vec![(to.written.layer, rows.clone())],
+        };
+        let source = RecordSource::Remote {
             member: change.member.shared(),
             key: change.key,
             caption: RemoteSourceDescription(change.origin.on_host(change.member.name())),
-        },
-        rows: change.rows.clone(),
+        };
+        parts
+            .into_iter()
+            .map(move |(layer, rows)| SourceRecordsUpdate {
+                layer,
+                source: source.clone(),
+                rows,
+            })
     };
     let batch = RecordChangeBatch {
-        changes: changes.iter().map(to_update).collect(),
+        changes: changes.iter().flat_map(to_updates).collect(),
         ..RecordChangeBatch::default()
     };
     // If the table is gone, no query needs the records.
