@@ -70,10 +70,21 @@ pub struct SourceDetails {
     pub line: Option<usize>,
     /// The router of a reverse proxy that defines the record.
     pub router: Option<String>,
+    /// The port at which a reverse proxy serves the name to browsers.
+    pub site_port: Option<SitePort>,
     /// The author of the last change.
     pub author: Option<String>,
     /// The host or cluster that has the source, unless it is this host.
     pub host: Option<String>,
+}
+
+/// The port of a web site.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SitePort {
+    /// The number of the port.
+    pub number: u16,
+    /// Whether it has TLS.
+    pub is_https: bool,
 }
 
 impl SourceKind {

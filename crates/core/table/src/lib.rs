@@ -52,7 +52,7 @@ pub use election::{PeerPublishState, PublishJobLeader, PublishJobOffers, Publish
 pub use explain::{HiddenRecordReason, RecordServingStatus};
 pub use feed::{RecordChangeFeed, RecordFeedSubscription};
 pub use history::{EarlierNames, NameHistory};
-pub use kind::{RequiredReach, SourceDetails, SourceGroupKind, SourceKind};
+pub use kind::{RequiredReach, SitePort, SourceDetails, SourceGroupKind, SourceKind};
 pub use listing::{ListedNameRecords, TableRecordListing};
 pub use load::{LoadPolicy, LoadState, SourceLoad, all_named};
 pub use lookup::{LayerLookupResult, MAX_CHAIN, WildcardMatch, is_public_rrset};

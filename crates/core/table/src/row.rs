@@ -29,6 +29,8 @@ pub enum HoldReason {
     EngineAway = 3,
     /// The server on the container's host is down.
     MemberDown = 4,
+    /// The name has just disappeared from its file, which may be in the middle of being saved.
+    Removed = 5,
 }
 
 /// The ID of a record table layer. A layer holds the records of one directive, such as `hosts`.
@@ -209,6 +211,7 @@ pub(crate) fn hold_reason(ttl: u32) -> Option<HoldReason> {
         2 => Some(HoldReason::Replacement),
         3 => Some(HoldReason::EngineAway),
         4 => Some(HoldReason::MemberDown),
+        5 => Some(HoldReason::Removed),
         _ => None,
     }
 }

@@ -24,6 +24,9 @@ impl RecordItem {
             UnservedRecordReason::CheckFails => "its health check fails",
             UnservedRecordReason::NoAddress => "it has no address",
             UnservedRecordReason::TooMany => "the record limit is exceeded",
+            UnservedRecordReason::Held if !self.owner.source_kind().is_workload => {
+                "it is held, and another source has the name"
+            }
             UnservedRecordReason::Held => "it is held, and another container has the name",
             UnservedRecordReason::Down if self.owner.is(&SourceKind::CONFIG) => {
                 "a container has the name"
@@ -70,6 +73,7 @@ impl RecordProvenance {
             file: self.file.clone(),
             line: self.line,
             router: self.router.clone(),
+            site_port: None,
             author: self.author.clone(),
             host: (!self.here).then(|| self.host.clone()),
         };

@@ -44,6 +44,11 @@ pub(super) fn describe(reason: HoldReason, host: &str) -> String {
              few minutes."
                 .to_owned()
         }
+        HoldReason::Removed => {
+            "The name has just been removed from there. It is held for a few seconds, in case \
+             the file is being saved."
+                .to_owned()
+        }
         HoldReason::EngineAway => format!(
             "Docker on {host} is not responding. Its last known names are held until it lists its \
              containers."
@@ -63,6 +68,7 @@ pub(super) fn remedy(reason: HoldReason, host: &str) -> String {
         HoldReason::Replacement => format!(
             "If it should be running, check docker ps -a on {host}, or docker service ps for a service."
         ),
+        HoldReason::Removed => format!("If it should stay, check the proxy's files on {host}."),
         HoldReason::EngineAway => format!("Check that Docker is running on {host}."),
         HoldReason::MemberDown => {
             format!("Check that Portolan is running on {host}, and that it reaches Docker.")
