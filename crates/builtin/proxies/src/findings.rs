@@ -1,0 +1,152 @@
+//! Collects the sites below one configured path, and the places whose names cannot be served.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use portolan_proto::Name;
+use portolan_table::SitePort;
+
+use crate::includes::{IncludeFault, IncludeListing};
+use crate::site::{Place, Proxy, Site};
+use crate::tree::ConfigRoot;
+use crate::{MAX_FILES, MAX_NAMES};
+
+/// The result of searching the files below one configured path.
+#[derive(Debug)]
+pub(crate) struct Findings<'t> {
+    root: &'t ConfigRoot,
+    proxy: Proxy,
+    pub(crate) sites: Vec<Site>,
+    pub(crate) omissions: BTreeSet<Omission>,
+    /// The includes that the search has asked for, as absolute patterns.
+    pub(crate) patterns: BTreeSet<PathBuf>,
+}
+
+/// A place that may have names which are not served.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Omission {
+    pub(crate) cause: OmissionCause,
+    pub(crate) place: Place,
+}
+
+/// The reason why the names of a place are not served.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum OmissionCause {
+    /// The name needs this variable.
+    Variable(String),
+    /// The name ends in `.*`, and no domain is configured.
+    NoDomain,
+    /// The name has a placeholder that only the proxy can fill in.
+    Placeholder,
+    /// The names are selected by a regular expression, a header or another condition.
+    Expression,
+    /// The name is not valid, for this reason.
+    InvalidName(String),
+    /// The line is outside of all sites.
+    StrayLine,
+    /// The include cannot be followed.
+    Include(IncludeFault),
+    /// The include leads out of the configured paths, from a site that has a name without it.
+    OutsideOfNamedSite,
+    /// The include leads back to itself.
+    Loop,
+    /// The includes are nested too deeply, or repeat each other too often.
+    TooComplex,
+    /// The directive has too many names.
+    TooManyNames,
+}
+
+/// The maximum number of omissions that are kept for one path.
+const MAX_OMISSIONS: usize = 10_000;
+
+/// The maximum number of sites that are kept for one path. A name often has one for HTTP and one for HTTPS.
+const MAX_SITES: usize = 2 * MAX_NAMES;
+
+/// The maximum length of the name of a variable that a message quotes.
+const MAX_VARIABLE_LENGTH: usize = 64;
+
+impl<'t> Findings<'t> {
+    pub(crate) fn new(root: &'t ConfigRoot, proxy: Proxy) -> Self {
+        Self {
+            root,
+            proxy,
+            sites: Vec::new(),
+            omissions: BTreeSet::new(),
+            patterns: BTreeSet::new(),
+        }
+    }
+
+    /// Returns the files that an include names. There are none until the reader has listed it.
+    pub(crate) fn include(&mut self, pattern: PathBuf) -> &'t IncludeListing {
+        static UNLISTED: IncludeListing = IncludeListing::EMPTY;
+        let listing = self.root.includes.get(&pattern).unwrap_or(&UNLISTED);
+        if self.patterns.len() < MAX_FILES {
+            self.patterns.insert(pattern);
+        }
+        listing
+    }
+
+    /// Adds the site for a host, unless that is an address or another word that stands for no DNS name.
+    pub(crate) fn add_host(&mut self, host: &str, place: Place, port: Option<SitePort>) {
+        if !is_meant_as_name(host) {
+            return;
+        }
+        match Name::from_host(host) {
+            Ok(name) if is_localhost(&name) => {}
+            Ok(name) => self.add_site(name, place, port),
+            Err(error) => self.omit(OmissionCause::InvalidName(error.to_string()), place),
+        }
+    }
+
+    pub(crate) fn add_site(&mut self, name: Name, place: Place, port: Option<SitePort>) {
+        if self.sites.len() == MAX_SITES {
+            let file = Place {
+                line: None,
+                ..place
+            };
+            return self.omit(OmissionCause::TooManyNames, file);
+        }
+        self.sites.push(Site {
+            name,
+            proxy: self.proxy,
+            root: Arc::clone(&self.root.path),
+            place,
+            port,
+        });
+    }
+
+    pub(crate) fn omit(&mut self, cause: OmissionCause, place: Place) {
+        if self.omissions.len() < MAX_OMISSIONS {
+            self.omissions.insert(Omission { cause, place });
+        }
+    }
+}
+
+impl OmissionCause {
+    /// Returns the cause for an unknown variable, whose name is at the start of `text`.
+    pub(crate) fn variable(text: &str) -> Self {
+        let name = text
+            .chars()
+            .take_while(|character| is_variable_character(*character))
+            .take(MAX_VARIABLE_LENGTH);
+        Self::Variable(name.collect())
+    }
+}
+
+/// Returns whether a character can be part of the name of a variable.
+pub(crate) fn is_variable_character(character: char) -> bool {
+    character.is_ascii_alphanumeric() || character == '_'
+}
+
+/// Returns whether a name stands for the loopback address (RFC 6761 §6.3), and so for no other host.
+pub(crate) fn is_localhost(name: &Name) -> bool {
+    name.labels().last() == Some(b"localhost")
+}
+
+/// Returns whether a host is neither an address, nor a word such as `_` or `*`, which people write for a site
+/// without a name.
+fn is_meant_as_name(host: &str) -> bool {
+    host.contains(char::is_alphanumeric) && host.trim_matches(['[', ']']).parse::<IpAddr>().is_err()
+}

@@ -1,0 +1,132 @@
+//! The proxies, and the sites that are found in their files.
+
+use std::fmt;
+use std::sync::Arc;
+
+use portolan_proto::Name;
+use portolan_table::{SitePort, WildcardDepth};
+
+/// A reverse proxy whose files can be read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Proxy {
+    Nginx,
+    Caddy,
+    Traefik,
+}
+
+/// One name that a proxy serves.
+#[derive(Clone, Debug)]
+pub(crate) struct Site {
+    pub(crate) name: Name,
+    pub(crate) proxy: Proxy,
+    /// The configured path below which it was found.
+    pub(crate) root: Arc<str>,
+    pub(crate) place: Place,
+    /// The port for browsers, if it is known.
+    pub(crate) port: Option<SitePort>,
+}
+
+/// A file, with a line in it if that is known.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Place {
+    pub(crate) file: Arc<str>,
+    pub(crate) line: Option<u32>,
+}
+
+/// A mistake that ends the reading of a file. It quotes nothing, because the file may have secrets.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct SyntaxError {
+    pub(crate) line: u32,
+    pub(crate) kind: SyntaxErrorKind,
+}
+
+/// The kinds of mistake in the files of nginx and Caddy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum SyntaxErrorKind {
+    #[error("this '{{' is never closed")]
+    UnclosedBlock,
+    #[error("this '}}' closes no block")]
+    ExtraBrace,
+    #[error("this quote or heredoc is never closed")]
+    UnclosedQuote,
+    #[error("this directive does not end with ';'")]
+    MissingSemicolon,
+    #[error("blocks are nested more than {} deep", crate::MAX_DEPTH)]
+    TooDeep,
+    #[error("the file has too many words, so split it")]
+    TooManyWords,
+}
+
+/// The usual port for HTTP.
+pub(crate) const HTTP: SitePort = SitePort {
+    number: 80,
+    is_https: false,
+};
+
+/// The usual port for HTTPS.
+pub(crate) const HTTPS: SitePort = SitePort {
+    number: 443,
+    is_https: true,
+};
+
+impl Proxy {
+    /// Returns the number of labels that the proxy's wildcards match.
+    pub(crate) fn wildcard_depth(self) -> WildcardDepth {
+        match self {
+            Self::Nginx => WildcardDepth::Any,
+            Self::Caddy | Self::Traefik => WildcardDepth::One,
+        }
+    }
+}
+
+impl Place {
+    pub(crate) fn new(file: &Arc<str>, line: u32) -> Self {
+        Self {
+            file: Arc::clone(file),
+            line: Some(line),
+        }
+    }
+}
+
+impl SyntaxErrorKind {
+    pub(crate) fn at(self, line: u32) -> SyntaxError {
+        SyntaxError { line, kind: self }
+    }
+}
+
+impl fmt::Display for Proxy {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Nginx => "nginx",
+            Self::Caddy => "Caddy",
+            Self::Traefik => "Traefik",
+        })
+    }
+}
+
+impl fmt::Display for Place {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.line {
+            Some(line) => write!(f, "{}:{line}", self.file),
+            None => f.write_str(&self.file),
+        }
+    }
+}
+
+/// Returns a value that is least for the port that a link should use: HTTPS before HTTP, and then the usual
+/// number before others.
+pub(crate) fn link_order(port: Option<SitePort>) -> u8 {
+    match port {
+        Some(HTTPS) => 0,
+        Some(port) if port.is_https => 1,
+        Some(HTTP) => 2,
+        Some(_) => 3,
+        None => 4,
+    }
+}
+
+/// Returns the number of line feeds in `text`.
+pub(crate) fn count_lines(text: &[u8]) -> u32 {
+    let count = memchr::memchr_iter(b'\n', text).count();
+    count.try_into().unwrap_or(u32::MAX)
+}

@@ -1,0 +1,137 @@
+//! The parsed files of a directive, and the search for their sites. Nothing here uses the disk.
+
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use portolan_proto::Name;
+
+use crate::MAX_NAMES;
+use crate::caddy::{self, CaddyFile};
+use crate::environment::EnvVariables;
+use crate::findings::{Findings, Omission, OmissionCause, is_localhost};
+use crate::includes::IncludeListing;
+use crate::layout::Layout;
+use crate::nginx::{self, NginxFile};
+use crate::site::{Place, Proxy, Site};
+use crate::traefik::RoutedName;
+
+/// The last usable content of the files of one directive.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ConfigTree {
+    /// The configured paths, in their order.
+    pub(crate) roots: Vec<ConfigRoot>,
+    pub(crate) files: BTreeMap<Arc<str>, ConfigFile>,
+    pub(crate) variables: Arc<EnvVariables>,
+    /// The domains that complete names such as `jellyfin.*`.
+    pub(crate) domains: Vec<Name>,
+    /// Whether the rules of Traefik for `localhost` and the names below it count.
+    pub(crate) serves_localhost: bool,
+}
+
+/// One configured path, as it was last listed.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct ConfigRoot {
+    pub(crate) path: Arc<str>,
+    /// The proxy and its first files, if any were recognized.
+    pub(crate) layout: Option<Layout>,
+    /// The files of each include, by its absolute pattern.
+    pub(crate) includes: BTreeMap<PathBuf, IncludeListing>,
+}
+
+/// The part of a file that is needed to find its names.
+#[derive(Clone, Debug)]
+pub(crate) enum ConfigFile {
+    Nginx(NginxFile),
+    Caddy(CaddyFile),
+    /// A file of Traefik, which needs no other, with the index of its root.
+    Traefik(usize, Vec<RoutedName>),
+}
+
+/// The result of searching all files.
+#[derive(Debug, Default)]
+pub(crate) struct SiteSearch {
+    pub(crate) sites: Vec<Site>,
+    /// The number of distinct names.
+    pub(crate) name_count: usize,
+    pub(crate) omissions: BTreeSet<Omission>,
+    /// The includes that each root needs.
+    pub(crate) patterns: Vec<BTreeSet<PathBuf>>,
+}
+
+impl ConfigTree {
+    /// Finds the sites of all roots.
+    pub(crate) fn search(&self) -> SiteSearch {
+        let mut search = SiteSearch::default();
+        for (index, root) in self.roots.iter().enumerate() {
+            let layout = root.layout.as_ref();
+            // The files of Traefik outlast their layout for as long as the monitor keeps them.
+            let proxy = layout.map_or(Proxy::Traefik, |layout| layout.proxy);
+            let mut findings = Findings::new(root, proxy);
+            match (proxy, layout) {
+                (Proxy::Nginx, Some(layout)) => nginx::find_sites(self, layout, &mut findings),
+                (Proxy::Caddy, Some(layout)) => caddy::find_sites(self, layout, &mut findings),
+                _ => self.add_routers(index, &mut findings),
+            }
+            search.sites.append(&mut findings.sites);
+            search.omissions.append(&mut findings.omissions);
+            search.patterns.push(findings.patterns);
+        }
+        search.limit_names();
+        search
+    }
+
+    /// Replaces the includes of each root with `patterns`. Returns whether one of them has not been listed.
+    pub(crate) fn set_includes(&mut self, patterns: Vec<BTreeSet<PathBuf>>) -> bool {
+        let mut has_new = false;
+        for (root, patterns) in self.roots.iter_mut().zip(patterns) {
+            root.includes.retain(|known, _| patterns.contains(known));
+            has_new |= root.includes.len() < patterns.len();
+            for pattern in patterns {
+                root.includes
+                    .entry(pattern)
+                    .or_insert(IncludeListing::EMPTY);
+            }
+        }
+        has_new
+    }
+
+    fn add_routers(&self, root: usize, findings: &mut Findings<'_>) {
+        for (path, file) in &self.files {
+            let names = match file {
+                ConfigFile::Traefik(own_root, names) if *own_root == root => names,
+                _ => continue,
+            };
+            let is_served =
+                |routed: &&RoutedName| self.serves_localhost || !is_localhost(&routed.name);
+            for routed in names.iter().filter(is_served) {
+                let place = Place {
+                    file: Arc::clone(path),
+                    line: routed.line,
+                };
+                findings.add_site(routed.name.clone(), place, routed.port);
+            }
+        }
+    }
+}
+
+impl SiteSearch {
+    /// Drops the sites of the names beyond the first [`MAX_NAMES`].
+    fn limit_names(&mut self) {
+        let mut names = HashSet::new();
+        self.sites.retain(|site| {
+            if names.len() < MAX_NAMES {
+                names.insert(site.name.clone());
+            } else if !names.contains(&site.name) {
+                let file = Arc::clone(&site.place.file);
+                self.omissions.insert(Omission {
+                    cause: OmissionCause::TooManyNames,
+                    place: Place { file, line: None },
+                });
+                return false;
+            }
+            true
+        });
+        self.name_count = names.len();
+    }
+}
