@@ -1,0 +1,191 @@
+//! Finds the sites in the files of nginx, and of the programs that are built on it.
+
+mod lexer;
+mod syntax;
+
+use std::sync::Arc;
+
+use portolan_table::SitePort;
+
+pub(crate) use self::syntax::NginxFile;
+use self::syntax::Statement;
+use crate::MAX_DEPTH;
+use crate::environment::EnvVariables;
+use crate::findings::{Findings, OmissionCause, is_variable_character};
+use crate::includes::IncludeFault;
+use crate::layout::Layout;
+use crate::site::{HTTP, Place, link_order};
+use crate::tree::{ConfigFile, ConfigTree};
+
+/// A walk through the files of one configuration, in the order in which nginx reads them.
+struct NginxWalk<'w, 't> {
+    tree: &'t ConfigTree,
+    layout: &'t Layout,
+    findings: &'w mut Findings<'t>,
+    /// The files that are being read, the outermost first.
+    open_files: Vec<&'t Arc<str>>,
+    steps_left: usize,
+}
+
+/// The settings of one `server` block, including those from its includes.
+#[derive(Default)]
+struct ServerBlock<'t> {
+    names: Vec<(&'t str, Place)>,
+    port: Option<SitePort>,
+    /// Its includes that lead out of the configured paths.
+    outside_includes: Vec<Place>,
+}
+
+/// The maximum number of files and statements in one walk. Files that include each other repeatedly could
+/// otherwise take exponential time.
+const MAX_STEPS: usize = 1_000_000;
+
+/// The starts of the paths that certbot and NPMplus include into each site. They have no names, so it is no
+/// fault that they are outside of the configured paths.
+const WITHOUT_SITES: [&str; 2] = ["/etc/letsencrypt/", "/data/custom_nginx/server_"];
+
+/// Adds the sites of a configuration to `findings`.
+pub(crate) fn find_sites<'t>(
+    tree: &'t ConfigTree,
+    layout: &'t Layout,
+    findings: &mut Findings<'t>,
+) {
+    let mut walk = NginxWalk {
+        tree,
+        layout,
+        findings,
+        open_files: Vec::new(),
+        steps_left: MAX_STEPS,
+    };
+    for entry in &layout.entries {
+        walk.include(entry, &layout.place(entry), None);
+    }
+}
+
+impl<'t> NginxWalk<'_, 't> {
+    /// Reads the files that match `pattern`, as part of `server` or else of `http`.
+    fn include(&mut self, pattern: &str, place: &Place, mut server: Option<&mut ServerBlock<'t>>) {
+        if WITHOUT_SITES.iter().any(|known| pattern.starts_with(known)) {
+            return;
+        }
+        let listing = self.findings.include(self.layout.pattern(pattern));
+        // A missing file is no fault, because an image has files such as `mime.types` itself.
+        if listing.fault == Some(IncludeFault::Outside) {
+            let cause = OmissionCause::Include(IncludeFault::Outside);
+            match &mut server {
+                Some(server) => server.outside_includes.push(place.clone()),
+                None => self.findings.omit(cause, place.clone()),
+            }
+        }
+        for path in &listing.files {
+            if self.steps_left == 0 || self.open_files.len() == MAX_DEPTH {
+                return self.findings.omit(OmissionCause::TooComplex, place.clone());
+            }
+            self.steps_left -= 1;
+            if self.open_files.contains(&path) {
+                self.findings.omit(OmissionCause::Loop, place.clone());
+            } else if let Some(ConfigFile::Nginx(file)) = self.tree.files.get(path) {
+                self.open_files.push(path);
+                self.read(path, &file.statements, server.as_deref_mut());
+                self.open_files.pop();
+            }
+        }
+    }
+
+    fn read(
+        &mut self,
+        path: &Arc<str>,
+        statements: &'t [Statement],
+        mut server: Option<&mut ServerBlock<'t>>,
+    ) {
+        self.steps_left = self.steps_left.saturating_sub(statements.len());
+        for statement in statements {
+            match (statement, server.as_deref_mut()) {
+                (Statement::Include { pattern, line }, server) => {
+                    self.include(pattern, &Place::new(path, *line), server);
+                }
+                (Statement::Server(statements), None) => {
+                    let mut server = ServerBlock::default();
+                    self.read(path, statements, Some(&mut server));
+                    self.add_server(server);
+                }
+                (Statement::ServerName { name, line }, Some(server)) => {
+                    server.names.push((name, Place::new(path, *line)));
+                }
+                (Statement::Listen(port), Some(server)) => {
+                    if link_order(Some(*port)) < link_order(server.port) {
+                        server.port = Some(*port);
+                    }
+                }
+                (Statement::Server(_), Some(_))
+                | (Statement::ServerName { .. } | Statement::Listen(_), None) => {}
+            }
+        }
+    }
+
+    fn add_server(&mut self, server: ServerBlock<'t>) {
+        for place in server.outside_includes {
+            let cause = if server.names.is_empty() {
+                OmissionCause::Include(IncludeFault::Outside)
+            } else {
+                OmissionCause::OutsideOfNamedSite
+            };
+            self.findings.omit(cause, place);
+        }
+        for (name, place) in server.names {
+            match hosts_of(name, self.tree) {
+                Ok(hosts) => {
+                    for host in hosts {
+                        let port = server.port.unwrap_or(HTTP);
+                        self.findings.add_host(&host, place.clone(), Some(port));
+                    }
+                }
+                Err(cause) => self.findings.omit(cause, place),
+            }
+        }
+    }
+}
+
+/// Returns the hosts that one argument of `server_name` stands for.
+fn hosts_of(argument: &str, tree: &ConfigTree) -> Result<Vec<String>, OmissionCause> {
+    if argument.starts_with('~') {
+        return Err(OmissionCause::Expression);
+    }
+    let name = with_variables(argument, &tree.variables)?;
+    if let Some(domain) = name.strip_prefix('.') {
+        return Ok(vec![domain.to_owned(), format!("*.{domain}")]);
+    }
+    let Some(start) = name.strip_suffix(".*") else {
+        return Ok(vec![name]);
+    };
+    if tree.domains.is_empty() {
+        return Err(OmissionCause::NoDomain);
+    }
+    let hosts = tree
+        .domains
+        .iter()
+        .map(|domain| format!("{start}.{domain}"));
+    Ok(hosts.collect())
+}
+
+/// Replaces `$NAME` and `${NAME}`, such as `$hostname` and the variables of a template.
+fn with_variables(text: &str, variables: &EnvVariables) -> Result<String, OmissionCause> {
+    let mut pieces = text.split('$');
+    let mut result = pieces.next().unwrap_or_default().to_owned();
+    for piece in pieces {
+        let (name, rest) = match piece.strip_prefix('{') {
+            Some(braced) => braced.split_once('}').unwrap_or((braced, "")),
+            None => {
+                let end = piece.find(|character| !is_variable_character(character));
+                piece.split_at(end.unwrap_or(piece.len()))
+            }
+        };
+        let value = variables.get(name);
+        result.push_str(value.ok_or_else(|| OmissionCause::variable(name))?);
+        result.push_str(rest);
+    }
+    Ok(result)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,182 @@
+use super::*;
+use crate::fixture::ProxyFixture;
+use crate::site::{HTTPS, SyntaxErrorKind};
+
+#[tokio::test]
+async fn each_form_of_server_name_gives_its_names() {
+    for (arguments, expected) in [
+        ("a.example.org B.Example.ORG.", "a b"),
+        ("'a.example.org'\n\"b.example.org\"", "a b"),
+        ("a.example.org; server_name b.example.org", "a b"),
+        ("*.a.example.org", "*.a"),
+        (".a.example.org", "*.a a"),
+        ("nas", "nas"),
+        ("bücher.example.org", "xn--bcher-kva"),
+        ("_ '' -- localhost a.localhost 192.0.2.1 [::1]", ""),
+        ("a.example.org ~^b", "a Expression@a.conf:1"),
+        ("wiki.*", "NoDomain@a.conf:1"),
+        ("$hostname", "Variable(\"hostname\")@a.conf:1"),
+        ("a.${DOMAIN}", "Variable(\"DOMAIN\")@a.conf:1"),
+    ] {
+        let text = format!("server {{ server_name {arguments}; }}");
+        assert_eq!(summary_of(&text).await, expected, "{arguments}");
+    }
+}
+
+#[tokio::test]
+async fn domains_and_variables_complete_names() {
+    let text = "server { server_name wiki.* a.${DOMAIN} $hostname.example.org; }";
+    let mut fixture = ProxyFixture::new(&[("a.conf", text)]);
+    fixture.settings.domains = vec![
+        "example.org".parse().unwrap(),
+        "example.net".parse().unwrap(),
+    ];
+    for (name, value) in [("DOMAIN", "example.org"), ("hostname", "nas")] {
+        fixture
+            .settings
+            .variables
+            .insert(name.to_owned(), value.to_owned());
+    }
+    assert_eq!(fixture.summary().await, "a nas wiki wiki.example.net");
+}
+
+#[tokio::test]
+async fn only_the_servers_of_http_have_names() {
+    let text = r#"
+        server_name top.example.org;
+        stream { server { server_name stream.example.org; } }
+        mail { server { server_name mail.example.org; } }
+        http {
+            upstream backend { server upstream.example.org; }
+            map $host $x { server_name map.example.org; }
+            server {
+                # server_name comment.example.org; }
+                add_header X "server_name quoted.example.org; } \" {";
+                set $a a#b}c'd;
+                location ~ "^/[a-z]{2}/" { server_name location.example.org; }
+                if ($host = 'x') { return 404; }
+                access_by_lua_block {
+                    -- it's a comment }
+                    local t = { "}", '{', [[ } ]], [=[ ]] } ]=], #t, t[1] } --[[ }
+                    } ]]
+                }
+                server_name a.example.org;
+            }
+        }"#;
+    assert_eq!(summary_of(text).await, "a");
+}
+
+#[tokio::test]
+async fn a_site_has_its_line_and_its_best_port() {
+    let plain = |number| SitePort {
+        number,
+        is_https: false,
+    };
+    for (listen, port) in [
+        ("", HTTP),
+        ("listen 192.0.2.1;", HTTP),
+        ("listen 8080;", plain(8080)),
+        ("listen 80; listen [::]:443 ssl; listen 8443 ssl;", HTTPS),
+        (
+            "listen unix:/run/a:1; listen 444 ssl proxy_protocol; listen *:81;",
+            plain(81),
+        ),
+    ] {
+        let text = format!("server {{ {listen}\nserver_name\n\na.example.org; }}");
+        let search = ProxyFixture::new(&[("a.conf", &text)]).search().await;
+        let site = &search.sites[0];
+        assert_eq!(
+            (site.place.line, site.port),
+            (Some(4), Some(port)),
+            "{listen}"
+        );
+    }
+}
+
+#[test]
+fn a_mistake_is_reported_with_its_line() {
+    let nested = "a {\n".repeat(MAX_DEPTH + 1);
+    let long = format!("\nserver_name {};", "a ".repeat(200_000));
+    for (text, kind, line) in [
+        (
+            "\nserver {\n  listen 80;\n",
+            SyntaxErrorKind::UnclosedBlock,
+            2,
+        ),
+        ("server {}\n}", SyntaxErrorKind::ExtraBrace, 2),
+        (
+            "server {\n  server_name a\n}",
+            SyntaxErrorKind::MissingSemicolon,
+            2,
+        ),
+        (
+            "server {\n  server_name a.exa",
+            SyntaxErrorKind::MissingSemicolon,
+            2,
+        ),
+        ("a;\nb 'c;\n", SyntaxErrorKind::UnclosedQuote, 2),
+        ("\ninit_by_lua_block { {", SyntaxErrorKind::UnclosedBlock, 2),
+        (&nested, SyntaxErrorKind::TooDeep, 33),
+        (&long, SyntaxErrorKind::TooManyWords, 2),
+    ] {
+        assert_eq!(
+            NginxFile::parse(text.as_bytes()).1,
+            Some(kind.at(line)),
+            "{text:.40}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn includes_add_servers_and_names() {
+    let fixture = ProxyFixture::new(&[
+        (
+            "nginx.conf",
+            "include /usr/share/modules/*;\nhttp { include mime.types; include sites/*; }",
+        ),
+        (
+            "sites/a",
+            "server { include names.inc; location / { include secret; } }",
+        ),
+        (
+            "sites/.hidden",
+            "server { server_name hidden.example.org; }",
+        ),
+        (
+            "names.inc",
+            "server_name a.example.org; include /etc/letsencrypt/options.conf;",
+        ),
+        ("secret", "server_name secret.example.org;"),
+        ("unused.conf", "server { server_name unused.example.org; }"),
+    ]);
+    assert_eq!(fixture.summary().await, "a");
+}
+
+#[tokio::test]
+async fn loops_and_repeated_includes_end() {
+    let fixture = ProxyFixture::new(&[
+        ("nginx.conf", "include a.conf;"),
+        (
+            "a.conf",
+            "server { server_name a.example.org; }\ninclude nginx.conf;",
+        ),
+    ]);
+    assert_eq!(fixture.summary().await, "a Loop@a.conf:2");
+
+    let fixture = ProxyFixture::new(&[(
+        "nginx.conf",
+        "server { server_name a.example.org; }\ninclude 0;",
+    )]);
+    for level in 0..8 {
+        fixture.write(
+            &level.to_string(),
+            &format!("include {};", level + 1).repeat(40),
+        );
+    }
+    let summary = fixture.summary().await;
+    assert!(summary.starts_with("a TooComplex@"), "{summary}");
+}
+
+async fn summary_of(text: &str) -> String {
+    ProxyFixture::new(&[("a.conf", text)]).summary().await
+}
