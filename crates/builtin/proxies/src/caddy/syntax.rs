@@ -1,0 +1,202 @@
+//! Parses a Caddyfile into lines and blocks.
+//!
+//! The meaning of a line depends on the place where its file is imported. So a file is kept as text, which is
+//! much smaller than its lines, and is parsed again for each search.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use super::lexer::{Lexer, Token};
+use crate::MAX_DEPTH;
+use crate::environment::EnvVariables;
+use crate::site::{Place, SyntaxError, SyntaxErrorKind};
+
+/// A Caddyfile or a file that it imports, with the known variables filled in.
+#[derive(Clone, Debug)]
+pub(crate) struct CaddyFile {
+    text: Box<str>,
+}
+
+/// The words of one line, with the block that they open.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Line<'t> {
+    pub(super) words: Vec<Word<'t>>,
+    pub(super) block: Option<Vec<Self>>,
+}
+
+/// A word with its position.
+#[derive(Clone, Debug)]
+pub(super) struct Word<'t> {
+    pub(super) text: Cow<'t, str>,
+    pub(super) file: &'t Arc<str>,
+    pub(super) line: u32,
+}
+
+/// The lines of a file so far.
+#[derive(Default)]
+struct Parser<'t> {
+    /// The lines of the innermost open block.
+    lines: Vec<Line<'t>>,
+    words: Vec<Word<'t>>,
+    /// For each open block: the lines before it, its own words, and the number of its line.
+    outer: Vec<(Vec<Line<'t>>, Vec<Word<'t>>, u32)>,
+}
+
+/// The maximum number of words and braces in a file.
+const MAX_WORDS: usize = 400_000;
+
+/// The maximum number of bytes by which placeholders can lengthen a text. Further ones stay unknown.
+const MAX_GROWTH: usize = 1 << 20;
+
+impl CaddyFile {
+    /// Fills in the variables of a file, and checks it. If it has a mistake, the lines before that are used.
+    pub(crate) fn parse(text: &[u8], variables: &EnvVariables) -> (Self, Option<SyntaxError>) {
+        let text = String::from_utf8_lossy(text);
+        // Caddy leaves out a variable that is not set, but we cannot tell whether it is.
+        let text = replace_placeholders(&text, "{$", |reference| match reference.split_once(':') {
+            Some((name, default)) => Some(variables.get(name).map_or(default, String::as_str)),
+            None => variables.get(reference).map(String::as_str),
+        });
+        let error = Parser::default().read(&text, &Arc::default()).err();
+        let text = text.into();
+        (Self { text }, error)
+    }
+
+    /// Returns the size of the file in bytes.
+    pub(super) fn size(&self) -> usize {
+        self.text.len()
+    }
+
+    /// Returns the top-level lines of the file, which is at `path`.
+    pub(super) fn lines<'t>(&'t self, path: &'t Arc<str>) -> Vec<Line<'t>> {
+        let mut parser = Parser::default();
+        if parser.read(&self.text, path).is_err() {
+            // The last line may be cut off.
+            parser.words.clear();
+            while parser.close_block() {}
+        }
+        parser.lines
+    }
+}
+
+impl Line<'_> {
+    /// Returns the text of the first word, or an empty string.
+    pub(super) fn first_word(&self) -> &str {
+        self.words.first().map_or("", |word| &word.text)
+    }
+
+    /// Returns whether the line opens a block, and starts with a word that cannot be a directive or a matcher.
+    pub(super) fn starts_site(&self) -> bool {
+        let first = self.first_word();
+        self.block.is_some()
+            && !first.starts_with('@')
+            && (first.contains(['.', ':', '(', '{']) || ["", "localhost"].contains(&first))
+    }
+}
+
+impl Word<'_> {
+    pub(super) fn place(&self) -> Place {
+        Place::new(self.file, self.line)
+    }
+
+    /// Returns the text between `start` and `end`, if the word has them at its ends.
+    pub(super) fn between(&self, start: &str, end: &str) -> Option<&str> {
+        self.text.strip_prefix(start)?.strip_suffix(end)
+    }
+}
+
+impl<'t> Parser<'t> {
+    fn read(&mut self, text: &'t str, file: &'t Arc<str>) -> Result<(), SyntaxError> {
+        let mut lexer = Lexer::new(text);
+        let mut count = 0;
+        while let Some((token, line)) = lexer.next_token()? {
+            count += usize::from(token != Token::EndOfLine);
+            match token {
+                _ if count > MAX_WORDS => return Err(SyntaxErrorKind::TooManyWords.at(line)),
+                Token::Word(text) => {
+                    let text = text.into();
+                    self.words.push(Word { text, file, line });
+                }
+                Token::EndOfLine => self.end_line(),
+                Token::OpenBrace if self.outer.len() == MAX_DEPTH => {
+                    return Err(SyntaxErrorKind::TooDeep.at(line));
+                }
+                Token::OpenBrace => self.open_block(line),
+                Token::CloseBrace => {
+                    if !self.close_block() {
+                        return Err(SyntaxErrorKind::ExtraBrace.at(line));
+                    }
+                }
+            }
+        }
+        if let Some((.., line)) = self.outer.last() {
+            return Err(SyntaxErrorKind::UnclosedBlock.at(*line));
+        }
+        self.end_line();
+        Ok(())
+    }
+
+    fn end_line(&mut self) {
+        if !self.words.is_empty() {
+            let words = self.take_words();
+            self.lines.push(Line { words, block: None });
+        }
+    }
+
+    fn open_block(&mut self, line: u32) {
+        let mut words = self.take_words();
+        // The brace of a site may be on the line after its addresses.
+        let has_addresses =
+            |last: &mut Line<'_>| last.block.is_none() && last.first_word() != "import";
+        if words.is_empty()
+            && let Some(last) = self.lines.pop_if(has_addresses)
+        {
+            words = last.words;
+        }
+        self.outer
+            .push((std::mem::take(&mut self.lines), words, line));
+    }
+
+    /// Closes the innermost block, and returns whether there was one.
+    fn close_block(&mut self) -> bool {
+        self.end_line();
+        let Some((before, words, _)) = self.outer.pop() else {
+            return false;
+        };
+        let mut block = std::mem::replace(&mut self.lines, before);
+        block.shrink_to_fit();
+        self.lines.push(Line {
+            words,
+            block: Some(block),
+        });
+        true
+    }
+
+    /// Takes the words of the current line, without spare capacity.
+    fn take_words(&mut self) -> Vec<Word<'t>> {
+        self.words.drain(..).collect()
+    }
+}
+
+/// Replaces each placeholder that begins with `start` and ends with `}`, if `value` knows the text in between.
+pub(super) fn replace_placeholders<'a>(
+    text: &'a str,
+    start: &str,
+    mut value: impl FnMut(&'a str) -> Option<&'a str>,
+) -> Cow<'a, str> {
+    if !text.contains(start) {
+        return text.into();
+    }
+    let mut pieces = text.split(start);
+    let mut result = pieces.next().unwrap_or_default().to_owned();
+    for piece in pieces {
+        let known = piece
+            .split_once('}')
+            .and_then(|(name, rest)| Some([value(name)?, rest]));
+        match known {
+            Some(parts) if result.len() < text.len() + MAX_GROWTH => result.extend(parts),
+            _ => result.extend([start, piece]),
+        }
+    }
+    result.into()
+}
