@@ -10,7 +10,7 @@
 
 use std::borrow::Cow;
 
-use super::inputs::EnvVariables;
+use crate::environment::EnvVariables;
 
 /// The parsed content of an env file.
 #[derive(Debug, Default)]

@@ -1,5 +1,4 @@
-//! The variables for templates: those of a directive's env files, in order, overridden by those of
-//! the process.
+//! The variables of a proxy: those of a directive's env files, in order, overridden by those that it is given.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,31 +7,32 @@ use portolan_file_watch::{FileMonitor, FileMonitorConfig, FileTaskError};
 use portolan_problems::{Problem, ProblemReporter};
 use tracing::{info, warn};
 
-use super::env_file::EnvFile;
-use super::inputs::EnvVariables;
-use super::{PLUGIN, env_file};
+use crate::env_file::{self, EnvFile};
 use crate::problems::BAD_ENV_LINES;
 
-/// The variables for Traefik templates, kept in sync with the env files.
+/// Environment variables by name.
+pub(crate) type EnvVariables = BTreeMap<String, String>;
+
+/// The variables of a proxy, kept in sync with the env files.
 #[derive(Debug)]
-pub(crate) struct TemplateEnvironment {
+pub(crate) struct ProxyEnvironment {
     /// The monitor of the env files, or `None` if none are configured.
     monitor: Option<FileMonitor>,
     /// The parsed content of each env file.
     files: BTreeMap<Arc<str>, EnvFile>,
-    /// The environment variables of the process.
-    process_env: Arc<EnvVariables>,
-    /// The variables of the files and the process, merged.
+    /// The variables that override those of the files.
+    overrides: Arc<EnvVariables>,
+    /// The variables of the files and the overrides, merged.
     merged: Arc<EnvVariables>,
     reporter: ProblemReporter,
 }
 
-impl TemplateEnvironment {
+impl ProxyEnvironment {
     pub(crate) fn new(target: FileMonitorConfig, own: &Arc<EnvVariables>) -> Self {
         Self {
             monitor: (!target.paths.is_empty()).then(|| FileMonitor::new(target)),
             files: BTreeMap::new(),
-            process_env: Arc::clone(own),
+            overrides: Arc::clone(own),
             merged: Arc::clone(own),
             reporter: ProblemReporter::new(),
         }
@@ -55,13 +55,14 @@ impl TemplateEnvironment {
         };
         let scan = monitor.scan(|_, text| env_file::parse(text)).await?;
         monitor.report(|_| true);
+        let plugin = monitor.target().plugin;
         let mut changed = false;
         for load in scan.loads {
             let Some(file) = load.parsed else {
                 continue;
             };
-            info!(plugin = PLUGIN, file = %load.path, variables = file.len(), "variables read");
-            report_bad_lines(&self.reporter, &load.path, &file);
+            info!(plugin, file = %load.path, variables = file.len(), "variables read");
+            report_bad_lines(&self.reporter, plugin, &load.path, &file);
             self.files.insert(load.path, file);
             changed = true;
         }
@@ -73,13 +74,10 @@ impl TemplateEnvironment {
             let mut merged = EnvVariables::new();
             for path in monitor.in_order() {
                 if let Some(file) = self.files.get(&path) {
-                    file.apply(&mut merged, &self.process_env);
+                    file.apply(&mut merged, &self.overrides);
                 }
             }
-            let own = self
-                .process_env
-                .iter()
-                .filter(|(_, value)| !value.is_empty());
+            let own = self.overrides.iter().filter(|(_, value)| !value.is_empty());
             merged.extend(own.map(|(name, value)| (name.clone(), value.clone())));
             self.merged = Arc::new(merged);
         }
@@ -102,9 +100,16 @@ impl TemplateEnvironment {
     }
 }
 
+/// Returns the process's environment variables that are valid UTF-8.
+pub(crate) fn process_variables() -> EnvVariables {
+    std::env::vars_os()
+        .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
+        .collect()
+}
+
 /// Raises or clears the problem of a file's invalid lines. They are not quoted, because they may
 /// contain secrets.
-fn report_bad_lines(reporter: &ProblemReporter, path: &str, file: &EnvFile) {
+fn report_bad_lines(reporter: &ProblemReporter, plugin: &'static str, path: &str, file: &EnvFile) {
     let Some(line) = file.bad_lines.first() else {
         reporter.clear(BAD_ENV_LINES, path);
         return;
@@ -115,10 +120,10 @@ fn report_bad_lines(reporter: &ProblemReporter, path: &str, file: &EnvFile) {
             "The line does not set a variable. Number of such lines in the file: {lines}."
         ))
         .with_remedy("Write the line as NAME=VALUE, or start it with '#'.")
-        .with_plugin(PLUGIN);
+        .with_plugin(plugin);
     reporter.raise_with(problem, |problem| {
         warn!(
-            plugin = PLUGIN,
+            plugin,
             file = %path,
             lines,
             problem = problem.kind.code,
