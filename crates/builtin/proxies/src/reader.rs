@@ -1,0 +1,366 @@
+//! Keeps the parsed files of one directive in step with the disk.
+//!
+//! Which files matter depends on their content. So a scan alternates between reading the files and searching
+//! them, until the search finds no include that has not been listed.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use portolan_file_watch::paths::{
+    self, DirectoryScanMode, FileSelectionRules, PathListing, is_absent,
+};
+use portolan_file_watch::{
+    FileMonitor, FileMonitorConfig, FileScanResult, FileTaskError, blocking,
+};
+use portolan_proto::Name;
+use tracing::debug;
+
+use crate::MAX_DEPTH;
+use crate::caddy::CaddyFile;
+use crate::environment::{EnvVariables, ProxyEnvironment};
+use crate::includes::{IncludeLister, allowed_directories};
+use crate::layout::Layout;
+use crate::nginx::NginxFile;
+use crate::report::SiteProblemReporter;
+use crate::site::{Proxy, SyntaxError};
+use crate::traefik::{
+    self, ParsedTraefikRouters, TraefikFileError, TraefikGauges, TraefikMetrics,
+    TraefikProblemReporter,
+};
+use crate::tree::{ConfigFile, ConfigRoot, ConfigTree, SiteSearch};
+
+/// The settings that decide which names the files of a directive have.
+#[derive(Debug)]
+pub(crate) struct ReaderSettings {
+    /// The paths, and the rules that select the files of Traefik.
+    pub(crate) monitor: FileMonitorConfig,
+    /// The proxy of all paths, unless it is detected.
+    pub(crate) proxy: Option<Proxy>,
+    pub(crate) env_files: Vec<String>,
+    /// The variables that override those of `env_files`.
+    pub(crate) variables: EnvVariables,
+    /// The sentence that says how to give the directive a variable.
+    pub(crate) variable_remedy: &'static str,
+    pub(crate) domains: Vec<Name>,
+    /// Whether the rules of Traefik for `localhost` count, as they do in Joyride.
+    pub(crate) serves_localhost: bool,
+    /// Whether a path without sites is a problem.
+    pub(crate) expects_sites: bool,
+    pub(crate) metrics: Option<TraefikMetrics>,
+}
+
+/// The reader of the files of one directive.
+#[derive(Debug)]
+pub(crate) struct ProxyReader {
+    monitor: FileMonitor,
+    environment: ProxyEnvironment,
+    proxy: Option<Proxy>,
+    /// Shared only while a job on the blocking pool uses it.
+    tree: Arc<ConfigTree>,
+    /// Whether the tree has changed since the last search.
+    is_search_due: bool,
+    is_first_scan: bool,
+    /// The files that cannot be parsed.
+    broken: BTreeSet<Arc<str>>,
+    /// The number of skipped routers in each file of Traefik.
+    bad_routers: BTreeMap<Arc<str>, usize>,
+    report: SiteProblemReporter,
+    traefik_report: TraefikProblemReporter,
+    metrics: Option<(TraefikMetrics, TraefikGauges)>,
+}
+
+/// The new content of a file.
+enum ParsedFile {
+    /// A file of nginx or Caddy. If it has a mistake, this is the part before that.
+    Included(ConfigFile, Option<SyntaxError>),
+    /// A file of Traefik, with the index of its root.
+    Traefik(usize, Result<ParsedTraefikRouters, TraefikFileError>),
+}
+
+/// The result of listing all roots.
+#[derive(Default)]
+struct RootListings {
+    roots: Vec<ConfigRoot>,
+    listings: Vec<PathListing>,
+    /// The proxy of each file, and the index of the first root that has it.
+    owners: BTreeMap<Arc<str>, (Proxy, usize)>,
+}
+
+impl ProxyReader {
+    pub(crate) fn new(settings: ReaderSettings) -> Self {
+        let plugin = settings.monitor.plugin;
+        let env_monitor = FileMonitorConfig {
+            kind: "environment file",
+            missing: "environment file does not exist yet",
+            paths: settings.env_files,
+            selection: FileSelectionRules {
+                extensions: &[],
+                excluded: &[],
+                directories: DirectoryScanMode::Refused,
+                ..settings.monitor.selection
+            },
+            ..settings.monitor.clone()
+        };
+        let environment = ProxyEnvironment::new(env_monitor, &Arc::new(settings.variables));
+        let new_root = |path: &String| ConfigRoot {
+            path: path.as_str().into(),
+            ..ConfigRoot::default()
+        };
+        let tree = ConfigTree {
+            roots: settings.monitor.paths.iter().map(new_root).collect(),
+            files: BTreeMap::new(),
+            variables: environment.variables(),
+            domains: settings.domains,
+            serves_localhost: settings.serves_localhost,
+        };
+        Self {
+            monitor: FileMonitor::new(settings.monitor),
+            environment,
+            proxy: settings.proxy,
+            tree: Arc::new(tree),
+            is_search_due: true,
+            is_first_scan: true,
+            broken: BTreeSet::new(),
+            bad_routers: BTreeMap::new(),
+            report: SiteProblemReporter::new(plugin, settings.expects_sites),
+            traefik_report: TraefikProblemReporter::new(plugin, settings.variable_remedy),
+            metrics: settings.metrics.map(|metrics| {
+                let gauges = metrics.share();
+                (metrics, gauges)
+            }),
+        }
+    }
+
+    /// Reads the changed files, and reports their problems. Returns all sites, unless nothing has changed.
+    pub(crate) async fn scan(&mut self) -> Result<Option<SiteSearch>, FileTaskError> {
+        if self.environment.scan().await? {
+            Arc::make_mut(&mut self.tree).variables = self.environment.variables();
+            self.monitor.forget();
+        }
+        let mut latest = None;
+        for _ in 0..=MAX_DEPTH {
+            self.read_files().await?;
+            if !std::mem::take(&mut self.is_search_due) {
+                break;
+            }
+            let tree = Arc::clone(&self.tree);
+            let search = latest.insert(blocking(move || tree.search()).await?);
+            let patterns = std::mem::take(&mut search.patterns);
+            if !Arc::make_mut(&mut self.tree).set_includes(patterns) {
+                break;
+            }
+        }
+        self.is_first_scan = false;
+
+        if let Some(search) = &latest {
+            self.report.searched(&self.tree, search);
+            if let Some((metrics, gauges)) = &self.metrics {
+                metrics.reloads.inc();
+                gauges.set(search.name_count, self.bad_routers.values().sum());
+            }
+        }
+        let has_bad_files =
+            !self.broken.is_empty() || self.bad_routers.values().any(|count| *count > 0);
+        self.report.paths(&self.monitor, &self.tree, has_bad_files);
+        Ok(latest)
+    }
+
+    /// Updates the inotify watches to the paths that the last scan depended on.
+    pub(crate) async fn watch(&mut self) {
+        self.monitor.watch().await;
+        self.environment.watch().await;
+    }
+
+    /// Waits until the files should be scanned again.
+    pub(crate) async fn wait_for_change(&self) {
+        tokio::select! {
+            () = self.monitor.wait_for_change() => {}
+            () = self.environment.wait_for_change() => {}
+        }
+    }
+
+    pub(crate) fn monitor(&self) -> &FileMonitor {
+        &self.monitor
+    }
+
+    /// Returns the files that cannot be parsed.
+    pub(crate) fn broken(&self) -> &BTreeSet<Arc<str>> {
+        &self.broken
+    }
+
+    /// Returns whether every file that must exist has been read and parsed.
+    pub(crate) fn has_read_required(&self) -> bool {
+        self.broken.is_empty()
+            && self.environment.has_read_all()
+            && self.monitor.has_read_required()
+    }
+
+    /// Lists the known includes, and parses the files that have changed.
+    async fn read_files(&mut self) -> Result<(), FileTaskError> {
+        let tree = Arc::clone(&self.tree);
+        let target = self.monitor.target();
+        let proxy = self.proxy;
+        let RootListings {
+            roots,
+            listings,
+            owners,
+        } = blocking(move || RootListings::list(&tree.roots, &target, proxy)).await?;
+        if roots != self.tree.roots {
+            Arc::make_mut(&mut self.tree).roots = roots;
+            // Traefik has no includes, and its files count only as the monitor reports them.
+            self.is_search_due |= self.proxy != Some(Proxy::Traefik);
+        }
+
+        if self.is_first_scan {
+            self.monitor.skip_settling();
+        }
+        let variables = self.environment.variables();
+        let parse = move |path: &str, text: &[u8]| {
+            let owner = owners.get(path)?;
+            Some(ParsedFile::parse(*owner, path, text, &variables))
+        };
+        let scan = self.monitor.scan_with(|| listings, parse).await?;
+        self.store(scan);
+        Ok(())
+    }
+
+    fn store(&mut self, scan: FileScanResult<Option<ParsedFile>>) {
+        let plugin = self.monitor.target().plugin;
+        let mut error_count = scan.failures;
+        for load in scan.loads {
+            let Some(parsed) = load.parsed.flatten() else {
+                continue;
+            };
+            debug!(plugin, file = %load.path, "proxy's file read");
+            if self.store_file(&load.path, parsed) {
+                self.broken.remove(&load.path);
+            } else {
+                error_count += 1;
+                self.broken.insert(load.path);
+            }
+        }
+        for path in scan.withdrawn {
+            debug!(plugin, file = %path, "proxy's file is gone");
+            self.report.parsed(&path);
+            self.traefik_report.removed(&path);
+            self.broken.remove(&path);
+            self.bad_routers.remove(&path);
+            Arc::make_mut(&mut self.tree).files.remove(&path);
+            self.is_search_due = true;
+        }
+        if let Some((metrics, _)) = &self.metrics {
+            metrics.parse_errors.inc_by(error_count);
+        }
+    }
+
+    /// Replaces the content of a file, unless the new one is broken. Returns whether it is intact.
+    fn store_file(&mut self, path: &Arc<str>, parsed: ParsedFile) -> bool {
+        let old = self.tree.files.get(path);
+        let (content, is_intact) = match parsed {
+            ParsedFile::Included(content, None) => {
+                self.report.parsed(path);
+                (content, true)
+            }
+            ParsedFile::Included(content, Some(error)) => {
+                self.report.broken(path, error, old.is_some());
+                if old.is_some() {
+                    return false;
+                }
+                // The proxy may still run with an earlier version, which probably starts alike.
+                (content, false)
+            }
+            ParsedFile::Traefik(root, Ok(routers)) => {
+                self.traefik_report.parsed(path, &routers);
+                self.bad_routers.insert(Arc::clone(path), routers.bad_count);
+                (ConfigFile::Traefik(root, routers.names), true)
+            }
+            ParsedFile::Traefik(_, Err(error)) => {
+                let has_names =
+                    matches!(old, Some(ConfigFile::Traefik(_, names)) if !names.is_empty());
+                self.traefik_report.broken(path, &error, has_names);
+                return false;
+            }
+        };
+        Arc::make_mut(&mut self.tree)
+            .files
+            .insert(Arc::clone(path), content);
+        self.is_search_due = true;
+        is_intact
+    }
+}
+
+impl ParsedFile {
+    fn parse(
+        (proxy, root): (Proxy, usize),
+        path: &str,
+        text: &[u8],
+        variables: &EnvVariables,
+    ) -> Self {
+        match proxy {
+            Proxy::Nginx => {
+                let (file, error) = NginxFile::parse(text);
+                Self::Included(ConfigFile::Nginx(file), error)
+            }
+            Proxy::Caddy => {
+                let (file, error) = CaddyFile::parse(text, variables);
+                Self::Included(ConfigFile::Caddy(file), error)
+            }
+            Proxy::Traefik => Self::Traefik(root, traefik::parse(path, text, variables)),
+        }
+    }
+}
+
+impl RootListings {
+    /// Lists the files of each root. Blocks.
+    fn list(roots: &[ConfigRoot], target: &FileMonitorConfig, proxy: Option<Proxy>) -> Self {
+        let allowed = allowed_directories(&target.paths);
+        let mut result = Self::default();
+        for (index, root) in roots.iter().enumerate() {
+            // A root that cannot be listed keeps its files, because its volume may be away.
+            let mut root = root.clone();
+            let listing = match Layout::detect(Path::new(&*root.path), proxy) {
+                Ok(layout) => {
+                    root.layout = layout;
+                    list_root(&mut root, &allowed, &target.selection)
+                }
+                Err(error) if is_absent(&error) => PathListing::Missing,
+                Err(error) => PathListing::Unreadable(error),
+            };
+            if let (Some(layout), PathListing::Files { found, .. }) = (&root.layout, &listing) {
+                for file in found {
+                    let path = Arc::clone(&file.path);
+                    result.owners.entry(path).or_insert((layout.proxy, index));
+                }
+            }
+            result.roots.push(root);
+            result.listings.push(listing);
+        }
+        result
+    }
+}
+
+/// Lists the files of a root that exists, and updates its includes. Blocks.
+fn list_root(
+    root: &mut ConfigRoot,
+    allowed: &[PathBuf],
+    selection: &FileSelectionRules,
+) -> PathListing {
+    let home = match &root.layout {
+        Some(layout) if layout.proxy == Proxy::Traefik => {
+            return paths::list(&root.path, selection);
+        }
+        Some(layout) => &layout.home,
+        None => Path::new(&*root.path),
+    };
+    let mut lister = IncludeLister::new(allowed, home);
+    for (pattern, known) in &mut root.includes {
+        if let Some(listing) = lister.list(pattern) {
+            *known = listing;
+        }
+    }
+    lister.finish()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,266 @@
+//! Reports the paths, files and places of a directive whose names are not served.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::ErrorKind;
+use std::sync::Arc;
+
+use portolan_file_watch::problems::{DOUBTFUL_FILE, FILE_TOO_LARGE, FILE_UNREADABLE};
+use portolan_file_watch::{FileMonitor, PathError, PathErrorKind, problems};
+use portolan_problems::{Problem, ProblemKind, ProblemReporter};
+
+use crate::findings::{Omission, OmissionCause};
+use crate::includes::IncludeFault;
+use crate::problems::{BAD_PROXY_FILE, NO_PROXY_SITES, SKIPPED_PROXY_NAMES};
+use crate::site::{Place, Proxy, SyntaxError};
+use crate::tree::{ConfigRoot, ConfigTree, SiteSearch};
+use crate::{MAX_DEPTH, MAX_NAMES};
+
+/// The reporter of the problems that all proxies can have, and of mistakes in the files of nginx and Caddy.
+#[derive(Debug)]
+pub(crate) struct SiteProblemReporter {
+    plugin: &'static str,
+    expects_sites: bool,
+    /// The roots in which the last search found neither a site nor a reason for that.
+    empty_roots: BTreeSet<Arc<str>>,
+    reporter: ProblemReporter,
+}
+
+/// The maximum number of places that one problem lists.
+const MAX_LISTED_PLACES: usize = 5;
+
+/// The maximum number of causes that are reported.
+const MAX_CAUSES: usize = 50;
+
+impl SiteProblemReporter {
+    pub(crate) fn new(plugin: &'static str, expects_sites: bool) -> Self {
+        Self {
+            plugin,
+            expects_sites,
+            empty_roots: BTreeSet::new(),
+            reporter: ProblemReporter::new(),
+        }
+    }
+
+    /// Reports a file that cannot be parsed.
+    pub(crate) fn broken(&self, path: &str, error: SyntaxError, has_old_content: bool) {
+        let title = format!("{path}:{} has a mistake: {}.", error.line, error.kind);
+        let detail = if has_old_content {
+            "The names that were read from the file earlier are still served."
+        } else {
+            "The names after that line may be missing."
+        };
+        let problem = Problem::new(BAD_PROXY_FILE, path, title)
+            .with_detail(detail)
+            .with_remedy("Correct the file.")
+            .with_plugin(self.plugin);
+        self.reporter.raise(problem);
+    }
+
+    /// Clears the problem of a file that is no longer broken.
+    pub(crate) fn parsed(&self, path: &str) {
+        self.reporter.clear(BAD_PROXY_FILE, path);
+    }
+
+    /// Reports the omissions of a search, with one problem for each cause.
+    pub(crate) fn searched(&mut self, tree: &ConfigTree, search: &SiteSearch) {
+        let mut places = BTreeMap::<_, Vec<_>>::new();
+        for Omission { cause, place } in &search.omissions {
+            places.entry(cause).or_default().push(place);
+        }
+        let problems: Vec<_> = places
+            .iter()
+            .take(MAX_CAUSES)
+            .filter_map(|(cause, places)| omission_problem(cause, places))
+            .map(|problem| problem.with_plugin(self.plugin))
+            .collect();
+        for kind in [SKIPPED_PROXY_NAMES, DOUBTFUL_FILE, FILE_TOO_LARGE] {
+            let of_kind = problems.iter().filter(|problem| problem.kind == kind);
+            self.reporter.replace(kind, of_kind.cloned());
+        }
+
+        let is_explained = problems.iter().any(|problem| problem.kind != DOUBTFUL_FILE);
+        self.empty_roots = tree
+            .roots
+            .iter()
+            .map(|root| Arc::clone(&root.path))
+            .filter(|path| !is_explained && search.sites.iter().all(|site| site.root != *path))
+            .collect();
+    }
+
+    /// Reports the paths that cannot be read, and those without a site unless another problem says why.
+    pub(crate) fn paths(&self, monitor: &FileMonitor, tree: &ConfigTree, has_bad_files: bool) {
+        if !self.expects_sites {
+            return monitor.report(|_| true);
+        }
+        monitor.report(|error| error.kind != PathErrorKind::Empty && !is_forbidden(error));
+
+        // One command gives access to all files, so one problem stands for them.
+        let mut errors = monitor.errors();
+        let forbidden = errors
+            .iter()
+            .find(|error| is_forbidden(error))
+            .map(|error| {
+                let root = tree
+                    .roots
+                    .iter()
+                    .map(|root| &root.path)
+                    .find(|root| error.path.starts_with(&***root));
+                permission_problem(monitor, error, root.unwrap_or(&error.path))
+                    .with_plugin(self.plugin)
+            });
+        self.reporter.replace(FILE_UNREADABLE, forbidden);
+
+        errors.retain(|error| error.kind != PathErrorKind::Empty);
+        let is_explained = !errors.is_empty() || has_bad_files;
+        let without_sites = tree
+            .roots
+            .iter()
+            .filter(|root| !is_explained && self.empty_roots.contains(&root.path))
+            .map(|root| no_sites_problem(root, tree).with_plugin(self.plugin));
+        self.reporter.replace(NO_PROXY_SITES, without_sites);
+    }
+}
+
+fn is_forbidden(error: &PathError) -> bool {
+    matches!(
+        error.kind,
+        PathErrorKind::Unreadable(ErrorKind::PermissionDenied, _)
+    )
+}
+
+fn permission_problem(monitor: &FileMonitor, error: &PathError, root: &str) -> Problem {
+    let user = rustix::process::geteuid().as_raw();
+    let title = problems::cause(&monitor.target(), error);
+    Problem::new(FILE_UNREADABLE, &*error.path, title)
+        .with_detail("New and changed sites in there are not served.")
+        .with_remedy(format!(
+            "Let user {user} read the files. On the host, run: sudo setfacl -R -m u:{user}:rX,d:u:{user}:rX {root}"
+        ))
+}
+
+fn no_sites_problem(root: &ConfigRoot, tree: &ConfigTree) -> Problem {
+    let path = &*root.path;
+    let layout = root.layout.as_ref();
+    // Traefik is also the guess for a directory that has nothing that is known.
+    let recognized = layout.filter(|layout| {
+        layout.proxy != Proxy::Traefik || tree.files.keys().any(|file| file.starts_with(path))
+    });
+    let Some(layout) = recognized else {
+        return Problem::new(
+            NO_PROXY_SITES,
+            path,
+            format!("{path} has no files of a known proxy."),
+        )
+        .with_remedy(
+            "Set PROXY_FILES to the directory of the Caddyfile, of nginx.conf or of Traefik's \
+                 dynamic configuration. For Nginx Proxy Manager, that is data/nginx.",
+        );
+    };
+    let proxy = layout.proxy;
+    let remedy = match proxy {
+        Proxy::Nginx | Proxy::Caddy => {
+            "Add a site with a host name to the proxy. If it has some, set PROXY_FILES to the \
+             directory that contains all their files."
+        }
+        Proxy::Traefik => {
+            "Add a router with a Host rule, or correct PROXY_FILES. For rules in the labels of \
+             containers, set NAMES_OF=traefik instead."
+        }
+    };
+    Problem::new(NO_PROXY_SITES, path, format!("{path} has no site."))
+        .with_detail(format!("It was read as the configuration of {proxy}."))
+        .with_remedy(remedy)
+}
+
+/// Describes the places that have one cause. The first one is the subject.
+fn omission_problem(cause: &OmissionCause, places: &[&Place]) -> Option<Problem> {
+    let (first, others) = places.split_first()?;
+    let (kind, title, remedy) = describe(cause, first);
+    let mut listed: Vec<_> = others
+        .iter()
+        .take(MAX_LISTED_PLACES)
+        .map(ToString::to_string)
+        .collect();
+    if others.len() > listed.len() {
+        listed.push(format!("and {} more", others.len() - listed.len()));
+    }
+    let subject = match cause {
+        OmissionCause::Variable(name) => name.clone(),
+        _ => first.to_string(),
+    };
+    let problem = Problem::new(kind, subject, title).with_remedy(remedy);
+    if listed.is_empty() {
+        return Some(problem);
+    }
+    Some(problem.with_detail(format!("The same holds for {}.", listed.join(", "))))
+}
+
+/// Returns the kind, the title and the remedy of the problem at `place`.
+fn describe(cause: &OmissionCause, place: &Place) -> (ProblemKind, String, String) {
+    const ADD_RECORD: &str = "If a name is missing, add it with 'portolan record set'.";
+    const WIDEN_PATH: &str = "If it has sites, set PROXY_FILES to a directory that contains it.";
+    let name = |why: &str| format!("The name at {place} is skipped, because {why}.");
+    let include = |why: &str| format!("The include at {place} is not followed, because {why}.");
+    let outside = include("it or a link leads out of the given paths");
+    let (kind, title, remedy) = match cause {
+        OmissionCause::Variable(variable) => {
+            let title = name(&format!("it needs the variable {variable}"));
+            let remedy =
+                format!("Give Portolan the proxy's value, as in PROXY_ENV={variable}=VALUE.");
+            return (SKIPPED_PROXY_NAMES, title, remedy);
+        }
+        OmissionCause::NoDomain => (
+            SKIPPED_PROXY_NAMES,
+            name("it ends in '.*'"),
+            "Set PROXY_DOMAIN to your domain, as in PROXY_DOMAIN=example.org.",
+        ),
+        OmissionCause::Placeholder => (
+            SKIPPED_PROXY_NAMES,
+            name("only the proxy knows its placeholder"),
+            ADD_RECORD,
+        ),
+        OmissionCause::InvalidName(error) => (
+            SKIPPED_PROXY_NAMES,
+            name(&format!("it is not valid: {error}")),
+            "Correct the name, or check for a missing separator before it.",
+        ),
+        OmissionCause::StrayLine => (
+            SKIPPED_PROXY_NAMES,
+            format!("{place} is outside of all sites, and is skipped."),
+            "Move the line into a site, or add the missing braces.",
+        ),
+        OmissionCause::Expression => (
+            DOUBTFUL_FILE,
+            format!("{place} selects names by an expression, so they cannot be listed."),
+            ADD_RECORD,
+        ),
+        OmissionCause::Include(IncludeFault::Outside) => (SKIPPED_PROXY_NAMES, outside, WIDEN_PATH),
+        OmissionCause::OutsideOfNamedSite => (DOUBTFUL_FILE, outside, WIDEN_PATH),
+        OmissionCause::Include(IncludeFault::NoFile) => (
+            SKIPPED_PROXY_NAMES,
+            include("there is no such file or snippet"),
+            "Correct the line, or set PROXY_FILES to the directory that has the file.",
+        ),
+        OmissionCause::Include(IncludeFault::NoDirectory) => (
+            DOUBTFUL_FILE,
+            include("its directory does not exist"),
+            WIDEN_PATH,
+        ),
+        OmissionCause::Loop => (
+            SKIPPED_PROXY_NAMES,
+            include("it leads into a loop"),
+            "Remove the line, or make its pattern narrower.",
+        ),
+        OmissionCause::TooComplex => {
+            let title = format!("Reading stops at {place}, because the includes grow too large.");
+            let remedy = format!("Nest at most {MAX_DEPTH} includes, and repeat them less often.");
+            return (FILE_TOO_LARGE, title, remedy);
+        }
+        OmissionCause::TooManyNames => (
+            FILE_TOO_LARGE,
+            format!("Some names of {place} exceed the limit of {MAX_NAMES} names."),
+            "Remove sites from the proxy.",
+        ),
+    };
+    (kind, title, remedy.to_owned())
+}
