@@ -1,11 +1,46 @@
-//! Names from the files of reverse proxies.
+//! Names from the files of reverse proxies: the directives `proxy-names` and `traefik-externals`.
+//!
+//! ```text
+//! layout, includes --> reader --> nginx, caddy, traefik --> site_table --> task --> record table
+//! (list the files)     (parses)   (find the sites)          (holds names)
+//! ```
+//!
+//! Only `layout`, `includes` and `reader` use the disk. The modules of the formats work on the parsed files in a
+//! `tree::ConfigTree`, and tell the reader which includes to list next.
 
 #![forbid(unsafe_code)]
 
+mod caddy;
+mod directive;
+mod env_file;
+mod environment;
+mod findings;
 #[cfg(test)]
 mod fixture;
+#[cfg(any(test, fuzzing))]
+pub mod fuzz;
+mod includes;
+mod layout;
+mod nginx;
 mod problems;
-mod sink;
+mod reader;
+mod report;
+mod site;
+mod site_table;
+mod source;
+mod task;
 pub mod traefik;
+mod tree;
+mod words;
 
-pub use sink::FileTaskHandle;
+pub use directive::ProxyNames;
+pub use words::PROXY_PATH;
+
+/// The maximum number of distinct names of a directive.
+const MAX_NAMES: usize = 100_000;
+
+/// The maximum number of files that `proxy-names` reads below one path.
+const MAX_FILES: usize = 25_000;
+
+/// The maximum depth of blocks and includes.
+const MAX_DEPTH: usize = 32;

@@ -13,4 +13,5 @@ pub static SOURCES: &[SourceDefinition] = &[
     SourceDefinition::of::<portolan_kubernetes::K8sGateway>(),
     SourceDefinition::of::<portolan_docker_cluster::DockerClusterSettings>(),
     SourceDefinition::of::<portolan_proxies::traefik::TraefikExternals>(),
+    SourceDefinition::of::<portolan_proxies::ProxyNames>(),
 ];

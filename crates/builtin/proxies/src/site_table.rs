@@ -1,0 +1,256 @@
+//! Groups sites into the sources of the record table, and holds the names that have just disappeared.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use portolan_proto::Name;
+use portolan_table::{RecordSource, TableLayerId, WildcardDepth};
+
+use crate::site::{Site, link_order};
+use crate::traefik::TRAEFIK_FILE;
+use crate::words;
+
+/// The names that one directive has in the record table.
+#[derive(Debug)]
+pub(crate) struct SiteTable {
+    layers: SiteLayers,
+    grouping: SiteGrouping,
+    hold: Duration,
+    sources: BTreeMap<SourceKey, SourceNames>,
+    /// The sources with held names.
+    holding: BTreeSet<SourceKey>,
+}
+
+/// The layer for each kind of wildcard.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct SiteLayers {
+    pub(crate) any_depth: TableLayerId,
+    pub(crate) one_label: TableLayerId,
+}
+
+/// The unit that becomes one source of the record table.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum SiteGrouping {
+    /// A line, so that other members know it too. A name belongs only to the line with the best link.
+    ByLine,
+    /// A file of Traefik.
+    ByTraefikFile,
+}
+
+/// A source in a layer.
+pub(crate) type SourceKey = (TableLayerId, RecordSource);
+
+/// The names of one source.
+#[derive(Debug, Default)]
+pub(crate) struct SourceNames {
+    pub(crate) active: Vec<Name>,
+    /// The names that it no longer has, each with the end of its hold.
+    pub(crate) held: Vec<(Name, Instant)>,
+}
+
+impl SiteTable {
+    pub(crate) fn new(layers: SiteLayers, grouping: SiteGrouping, hold: Duration) -> Self {
+        Self {
+            layers,
+            grouping,
+            hold,
+            sources: BTreeMap::new(),
+            holding: BTreeSet::new(),
+        }
+    }
+
+    /// Replaces all sites, and returns the sources that have changed.
+    pub(crate) fn replace(&mut self, sites: &[Site], now: Instant) -> BTreeSet<SourceKey> {
+        let mut next = self.group(sites);
+        let mut changed = BTreeSet::new();
+        for (key, names) in &mut self.sources {
+            let active = next.remove(key).unwrap_or_default();
+            if active != names.active {
+                names.replace(active, now + self.hold);
+                self.holding.insert(key.clone());
+                changed.insert(key.clone());
+            }
+        }
+        for (key, active) in next {
+            changed.insert(key.clone());
+            let held = Vec::new();
+            self.sources.insert(key, SourceNames { active, held });
+        }
+        changed
+    }
+
+    /// Ends the holds that are over, and returns the sources that have changed.
+    pub(crate) fn expire(&mut self, now: Instant) -> BTreeSet<SourceKey> {
+        let mut changed = BTreeSet::new();
+        self.holding.retain(|key| {
+            let Some(names) = self.sources.get_mut(key) else {
+                return false;
+            };
+            if names.held.extract_if(.., |(_, end)| *end <= now).count() > 0 {
+                changed.insert(key.clone());
+            }
+            let is_holding = !names.held.is_empty();
+            if !is_holding && names.active.is_empty() {
+                self.sources.remove(key);
+            }
+            is_holding
+        });
+        changed
+    }
+
+    /// Returns the time at which the next hold ends.
+    pub(crate) fn next_expiry(&self) -> Option<Instant> {
+        self.holding
+            .iter()
+            .filter_map(|key| self.sources.get(key))
+            .flat_map(|names| &names.held)
+            .map(|(_, end)| *end)
+            .min()
+    }
+
+    /// Returns the names of a source, unless it has none.
+    pub(crate) fn names(&self, key: &SourceKey) -> Option<&SourceNames> {
+        self.sources.get(key)
+    }
+
+    pub(crate) fn keys(&self) -> impl Iterator<Item = &SourceKey> {
+        self.sources.keys()
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.sources.is_empty()
+    }
+
+    fn group(&self, sites: &[Site]) -> BTreeMap<SourceKey, Vec<Name>> {
+        let mut sources = BTreeMap::<_, Vec<_>>::new();
+        let mut add = |site: &Site, source| {
+            let key = (self.layer(site), source);
+            let names = sources.entry(key).or_insert_with(|| Vec::with_capacity(1));
+            names.push(site.name.clone());
+        };
+        match self.grouping {
+            SiteGrouping::ByLine => {
+                for site in self.best_sites(sites) {
+                    add(site, words::source_of(site));
+                }
+            }
+            SiteGrouping::ByTraefikFile => {
+                for site in sites {
+                    add(
+                        site,
+                        RecordSource::file(&TRAEFIK_FILE, Arc::clone(&site.place.file)),
+                    );
+                }
+            }
+        }
+        sources
+    }
+
+    /// Returns one site for each name, in their order.
+    fn best_sites<'s>(&self, sites: &'s [Site]) -> impl Iterator<Item = &'s Site> {
+        // The wildcards of different proxies differ, although they are written alike.
+        let key = |site: &'s Site| {
+            (
+                &site.name,
+                site.name.is_wildcard().then(|| self.layer(site)),
+            )
+        };
+        let mut best = HashMap::new();
+        for site in sites {
+            let known = best.entry(key(site)).or_insert(site);
+            if link_order(site.port) < link_order(known.port) {
+                *known = site;
+            }
+        }
+        sites.iter().filter(move |site| {
+            best.get(&key(site))
+                .is_some_and(|best| std::ptr::eq(*best, *site))
+        })
+    }
+
+    fn layer(&self, site: &Site) -> TableLayerId {
+        match site.proxy.wildcard_depth() {
+            WildcardDepth::Any => self.layers.any_depth,
+            WildcardDepth::One => self.layers.one_label,
+        }
+    }
+}
+
+impl SourceNames {
+    /// Replaces the active names, and holds those that are gone until `end`.
+    fn replace(&mut self, active: Vec<Name>, end: Instant) {
+        let before = std::mem::replace(&mut self.active, active);
+        self.held.extend(before.into_iter().map(|name| (name, end)));
+        let active: BTreeSet<_> = self.active.iter().collect();
+        self.held.retain(|(name, _)| !active.contains(name));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::site::{HTTP, HTTPS, Place, Proxy};
+
+    const HOLD: Duration = Duration::from_secs(5);
+
+    #[test]
+    fn a_name_that_disappears_is_held_unless_it_returns() {
+        let start = portolan_runtime::clock::now();
+        let mut table = table();
+        let sites = [site("a.example", 1), site("b.example", 2)];
+        assert_eq!(table.replace(&sites, start).len(), 2);
+        assert_eq!(table.replace(&sites, start).len(), 0);
+
+        assert_eq!(table.replace(&[], start).len(), 2);
+        assert_eq!(table.replace(&sites[..1], start + HOLD / 2).len(), 1);
+        assert_eq!(table.expire(start + HOLD / 2).len(), 0);
+        assert_eq!(table.next_expiry(), Some(start + HOLD));
+        assert_eq!(counts(&table), [(1, 0), (0, 1)]);
+
+        assert_eq!(table.expire(start + HOLD).len(), 1);
+        assert_eq!(counts(&table), [(1, 0)]);
+        assert_eq!(table.next_expiry(), None);
+    }
+
+    #[test]
+    fn a_name_belongs_to_the_line_with_the_best_link() {
+        let mut table = table();
+        let with_tls = Site {
+            port: Some(HTTPS),
+            ..site("a.example", 9)
+        };
+        table.replace(
+            &[site("a.example", 1), with_tls],
+            portolan_runtime::clock::now(),
+        );
+        let sources: Vec<_> = table.keys().map(|(_, source)| source.to_string()).collect();
+        assert_eq!(sources, ["nginx site a.conf:9 (https, port 443)"]);
+    }
+
+    fn table() -> SiteTable {
+        let layers = SiteLayers {
+            any_depth: TableLayerId(1),
+            one_label: TableLayerId(2),
+        };
+        SiteTable::new(layers, SiteGrouping::ByLine, HOLD)
+    }
+
+    fn site(name: &str, line: u32) -> Site {
+        Site {
+            name: name.parse().unwrap(),
+            proxy: Proxy::Nginx,
+            root: "/".into(),
+            place: Place::new(&"a.conf".into(), line),
+            port: Some(HTTP),
+        }
+    }
+
+    /// Returns the numbers of active and of held names of each source.
+    fn counts(table: &SiteTable) -> Vec<(usize, usize)> {
+        let sources = table.sources.values();
+        sources
+            .map(|names| (names.active.len(), names.held.len()))
+            .collect()
+    }
+}
