@@ -14,3 +14,6 @@ mod tokens;
 
 pub use error::{MAX_DEPTH, MAX_RULE, RuleError};
 pub use rule::{InvalidHostName, RouterRule};
+
+/// The usual names of Traefik's entry point for HTTPS.
+pub const HTTPS_ENTRY_POINTS: [&str; 3] = ["websecure", "web-secure", "https"];

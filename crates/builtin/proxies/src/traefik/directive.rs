@@ -15,8 +15,10 @@ use portolan_corefile::token::RawDirective;
 use portolan_corefile::values::{parse_ttl, read_ttl};
 use portolan_corefile::words::ArgumentCursor;
 
+use crate::directive::paths;
+
 /// The syntax of the directive.
-pub const FORM: DirectiveSyntax = DirectiveSyntax::new("traefik-externals").properties(&[
+pub(super) const FORM: DirectiveSyntax = DirectiveSyntax::new("traefik-externals").properties(&[
     PropertySyntax::word("directory PATH"),
     PropertySyntax::words("env_file PATH..."),
     PropertySyntax::words("host_ip ADDRESS...").single(),
@@ -62,7 +64,7 @@ impl Default for TraefikExternals {
 }
 
 /// Parses and merges the `traefik-externals` directives of a server block.
-pub fn setup(
+pub(super) fn setup(
     scope: &mut DirectiveParseContext<'_>,
     written: &[&RawDirective],
 ) -> Option<Located<TraefikExternals>> {
@@ -102,14 +104,6 @@ fn read_property(
         }
     }
     words.end()
-}
-
-/// Splits a comma-separated list of paths.
-fn paths(text: &str) -> impl Iterator<Item = PathBuf> {
-    text.split(',')
-        .map(str::trim)
-        .filter(|path| !path.is_empty())
-        .map(PathBuf::from)
 }
 
 /// Applies environment variables, which override the configuration file.

@@ -1,19 +1,21 @@
-//! Reports the files, routers and names of a `traefik-externals` directive that are not served.
+//! Reports the files and routers of Traefik whose names are not served.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use portolan_file_watch::problems::{DOUBTFUL_FILE, FILE_TOO_LARGE};
+use portolan_file_watch::problems::DOUBTFUL_FILE;
 use portolan_problems::{Problem, ProblemReporter};
 use tracing::warn;
 
 use super::routers::{ParsedTraefikRouters, TraefikFileError, TraefikRouterError};
-use super::{MAX_NAMES, PLUGIN};
 use crate::problems::{BAD_TRAEFIK_FILE, BAD_TRAEFIK_ROUTERS};
 
 /// The reporter of problems in the content of Traefik files.
-#[derive(Debug, Default)]
-pub(super) struct TraefikProblemReporter {
+#[derive(Debug)]
+pub(crate) struct TraefikProblemReporter {
+    plugin: &'static str,
+    /// The sentence that says how to give the directive a variable.
+    variable_remedy: &'static str,
     reporter: ProblemReporter,
     logged: BTreeMap<Arc<str>, LoggedTraefikWarnings>,
 }
@@ -33,8 +35,17 @@ struct LoggedTraefikWarnings {
 }
 
 impl TraefikProblemReporter {
+    pub(crate) fn new(plugin: &'static str, variable_remedy: &'static str) -> Self {
+        Self {
+            plugin,
+            variable_remedy,
+            reporter: ProblemReporter::new(),
+            logged: BTreeMap::new(),
+        }
+    }
+
     /// Reports a file that cannot be parsed.
-    pub(super) fn broken(&self, path: &str, error: &TraefikFileError, has_old_names: bool) {
+    pub(crate) fn broken(&self, path: &str, error: &TraefikFileError, has_old_names: bool) {
         self.reporter.clear(BAD_TRAEFIK_ROUTERS, path);
         let problem = Problem::new(BAD_TRAEFIK_FILE, path, format!("{path} cannot be parsed."))
             .with_detail(if has_old_names {
@@ -43,10 +54,10 @@ impl TraefikProblemReporter {
                 "Its names are not served."
             })
             .with_remedy(format!("Correct the file: {error}."))
-            .with_plugin(PLUGIN);
+            .with_plugin(self.plugin);
         self.reporter.raise_with(problem, |problem| {
             warn!(
-                plugin = PLUGIN,
+                plugin = self.plugin,
                 file = %path,
                 %error,
                 problem = problem.kind.code,
@@ -57,67 +68,42 @@ impl TraefikProblemReporter {
     }
 
     /// Reports the routers of a parsed file whose names are not served.
-    pub(super) fn parsed(&mut self, path: &Arc<str>, parsed: &ParsedTraefikRouters) {
+    pub(crate) fn parsed(&mut self, path: &Arc<str>, parsed: &ParsedTraefikRouters) {
         self.reporter.clear(BAD_TRAEFIK_FILE, path);
         self.logged
             .entry(Arc::clone(path))
             .or_default()
-            .log(path, parsed);
+            .log(self.plugin, path, parsed);
         for (kind, problem) in [
-            (BAD_TRAEFIK_ROUTERS, bad_routers(path, parsed)),
+            (
+                BAD_TRAEFIK_ROUTERS,
+                bad_routers(path, parsed, self.variable_remedy),
+            ),
             (DOUBTFUL_FILE, unknown_names(path, parsed)),
         ] {
             match problem {
                 Some(problem) => self
                     .reporter
-                    .raise_with(problem.with_plugin(PLUGIN), |_| {}),
+                    .raise_with(problem.with_plugin(self.plugin), |_| {}),
                 None => drop(self.reporter.clear(kind, path)),
             }
         }
     }
 
-    /// Reports how many names of a file exceed the limit of the directive.
-    pub(super) fn excess_names(&self, path: &str, names: usize) {
-        if names == 0 {
-            self.reporter.clear(FILE_TOO_LARGE, path);
-            return;
-        }
-        let title = format!("Some names of {path} exceed the limit of {MAX_NAMES} names.");
-        let problem = Problem::new(FILE_TOO_LARGE, path, title)
-            .with_detail(format!("{names} of its names are not served."))
-            .with_remedy("Remove routers from the directory, and then restart the server.")
-            .with_plugin(PLUGIN);
-        self.reporter.raise_with(problem, |problem| {
-            warn!(
-                plugin = PLUGIN,
-                file = %path,
-                names,
-                problem = problem.kind.code,
-                hint = problem.remedy,
-                "names left out: there are more than {MAX_NAMES}"
-            );
-        });
-    }
-
     /// Clears all problems of a file that has been removed.
-    pub(super) fn removed(&mut self, path: &str) {
+    pub(crate) fn removed(&mut self, path: &str) {
         self.logged.remove(path);
-        for kind in [
-            BAD_TRAEFIK_FILE,
-            BAD_TRAEFIK_ROUTERS,
-            DOUBTFUL_FILE,
-            FILE_TOO_LARGE,
-        ] {
+        for kind in [BAD_TRAEFIK_FILE, BAD_TRAEFIK_ROUTERS, DOUBTFUL_FILE] {
             self.reporter.clear(kind, path);
         }
     }
 }
 
 impl LoggedTraefikWarnings {
-    fn log(&mut self, path: &str, parsed: &ParsedTraefikRouters) {
+    fn log(&mut self, plugin: &str, path: &str, parsed: &ParsedTraefikRouters) {
         if parsed.has_pattern && !std::mem::replace(&mut self.has_pattern, true) {
             warn!(
-                plugin = PLUGIN,
+                plugin,
                 file = %path,
                 problem = DOUBTFUL_FILE.code,
                 "HostRegexp stands for names that nobody can list: they are not published"
@@ -130,7 +116,7 @@ impl LoggedTraefikWarnings {
             if !self.missing.contains(variable) || has_others(variable) {
                 let hint = variable.contains(':').then_some(DEFAULT_SYNTAX_HINT);
                 warn!(
-                    plugin = PLUGIN,
+                    plugin,
                     file = %path,
                     ?variable,
                     routers,
@@ -145,7 +131,7 @@ impl LoggedTraefikWarnings {
         for (function, routers) in &parsed.unknown_functions {
             if !self.unknown.contains(function) || has_others(function) {
                 warn!(
-                    plugin = PLUGIN,
+                    plugin,
                     file = %path,
                     ?function,
                     routers,
@@ -157,7 +143,7 @@ impl LoggedTraefikWarnings {
         self.unknown = parsed.unknown_functions.keys().cloned().collect();
         for bad in &parsed.bad_routers {
             warn!(
-                plugin = PLUGIN,
+                plugin,
                 file = %path,
                 router = ?bad.router,
                 error = %bad.error,
@@ -172,13 +158,17 @@ impl LoggedTraefikWarnings {
         let known = parsed.bad_routers.len() + already_logged.sum::<usize>();
         let more = parsed.bad_count.saturating_sub(known);
         if more > 0 {
-            warn!(plugin = PLUGIN, file = %path, more, "further rules left out");
+            warn!(plugin, file = %path, more, "further rules left out");
         }
     }
 }
 
 /// Describes the first router of a file that is ignored, if there is one.
-fn bad_routers(path: &str, parsed: &ParsedTraefikRouters) -> Option<Problem> {
+fn bad_routers(
+    path: &str,
+    parsed: &ParsedTraefikRouters,
+    variable_remedy: &str,
+) -> Option<Problem> {
     let (router, cause, remedy) = match parsed.bad_routers.first() {
         Some(bad) => {
             let remedy = match bad.error {
@@ -202,8 +192,7 @@ fn bad_routers(path: &str, parsed: &ParsedTraefikRouters) -> Option<Problem> {
                 ),
                 (true, false) => (
                     "variable is not set or is empty",
-                    "Set the variable in the environment of this server or in an env_file."
-                        .to_owned(),
+                    variable_remedy.to_owned(),
                 ),
                 (false, _) => (
                     "template function is not supported with these arguments",

@@ -4,10 +4,12 @@ use std::path::Path;
 
 use portolan_proto::Name;
 
-use super::{EnvVariables, MAX_FILE_SIZE, TraefikExternals, env_file, process_variables, routers};
+use super::{MAX_FILE_SIZE, TraefikExternals, routers};
+use crate::env_file;
+use crate::environment::{EnvVariables, process_variables};
 
 /// Returns the name of the router in the file `path` whose rule contains `name`, if any. Blocks.
-pub fn router_with(config: &TraefikExternals, path: &str, name: &Name) -> Option<String> {
+pub(super) fn router_with(config: &TraefikExternals, path: &str, name: &Name) -> Option<String> {
     let own = process_variables();
     let mut variables = EnvVariables::new();
     for file in &config.env_files {

@@ -1,21 +1,24 @@
 //! Extracts the host names from the routers of one Traefik file.
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 use portolan_gotemplate::{Template, TemplateError, UnresolvedValue, UnresolvedValues, is_marker};
 use portolan_proto::Name;
+use portolan_table::SitePort;
 use portolan_text::toml::{TomlSizeError, check_size};
-use portolan_traefik_rule::{InvalidHostName, RouterRule, RuleError};
-use portolan_yaml::{YamlDocument, YamlError, YamlTooComplexError};
+use portolan_traefik_rule::{HTTPS_ENTRY_POINTS, InvalidHostName, RouterRule, RuleError};
+use portolan_yaml::{NodeId, YamlDocument, YamlError, YamlTooComplexError};
 
-use super::inputs::EnvVariables;
+use super::lines::WordLines;
+use crate::environment::EnvVariables;
+use crate::site::{HTTP, HTTPS, link_order};
 
 /// The host names and diagnostics from the routers of one Traefik file.
 #[derive(Debug, Default)]
 pub(crate) struct ParsedTraefikRouters {
     /// The host names in file order, without duplicates.
-    pub(crate) names: Vec<Name>,
+    pub(crate) names: Vec<RoutedName>,
     /// The unset variables, with the number of routers skipped because of each.
     pub(crate) missing_variables: BTreeMap<String, usize>,
     /// The unsupported template functions, with the number of routers skipped because of each.
@@ -30,6 +33,15 @@ pub(crate) struct ParsedTraefikRouters {
     pub(crate) has_pattern: bool,
     /// The first router whose rule contains the searched name, truncated for logging.
     pub(crate) found: Option<String>,
+}
+
+/// A host name in the rule of a router.
+#[derive(Clone, Debug)]
+pub(crate) struct RoutedName {
+    pub(crate) name: Name,
+    pub(crate) line: Option<u32>,
+    /// The probable port for browsers, unless the router is one for TCP.
+    pub(crate) port: Option<SitePort>,
 }
 
 /// A Traefik router that was skipped, wholly or in part.
@@ -105,11 +117,13 @@ pub(crate) fn parse_for(
     let data = false.into();
     let env = |name: &str| variables.get(name).cloned();
     let rendered = Template::parse(text)?.render(&data, &env)?;
+    let lines = WordLines::new(text);
     let text = without_lone_gaps(&rendered.text);
     let mut reader = TraefikRouterCollector {
         parsed: ParsedTraefikRouters::default(),
         gaps: &rendered.gaps,
-        seen: HashSet::new(),
+        lines,
+        seen: HashMap::new(),
         rules: HashSet::new(),
         sought,
     };
@@ -132,7 +146,9 @@ struct TraefikRouterCollector<'g> {
     parsed: ParsedTraefikRouters,
     /// The parts of the template that could not be rendered.
     gaps: &'g UnresolvedValues,
-    seen: HashSet<Name>,
+    lines: WordLines<'g>,
+    /// The index of each name in `parsed`.
+    seen: HashMap<Name, usize>,
     rules: HashSet<String>,
     /// The name whose router is searched for, if any.
     sought: Option<&'g Name>,
@@ -140,7 +156,7 @@ struct TraefikRouterCollector<'g> {
 
 impl TraefikRouterCollector<'_> {
     /// Parses the rule of a router, and collects its names or its error.
-    fn router(&mut self, router: &str, rule: &str) {
+    fn router(&mut self, router: &str, rule: &str, port: Option<SitePort>) {
         self.rules.insert(rule.to_owned());
         if let Some(gap) = self.gaps.first_in(rule) {
             let routers = match gap {
@@ -170,15 +186,27 @@ impl TraefikRouterCollector<'_> {
                     if self.sought == Some(&name) {
                         self.parsed.found.get_or_insert_with(|| excerpt(router));
                     }
-                    if self.seen.insert(name.clone()) {
-                        self.parsed.names.push(name);
-                    }
+                    self.add_name(name, router, port);
                 }
                 for bad in rule.bad_names {
                     self.report(router, TraefikRouterError::Name(bad));
                 }
             }
             Err(error) => self.report(router, error.into()),
+        }
+    }
+
+    fn add_name(&mut self, name: Name, router: &str, port: Option<SitePort>) {
+        let names = &mut self.parsed.names;
+        let index = *self.seen.entry(name.clone()).or_insert(names.len());
+        match names.get_mut(index) {
+            Some(known) => {
+                known.port = std::cmp::min_by_key(known.port, port, |port| link_order(*port));
+            }
+            None => {
+                let line = self.lines.find(&name, router);
+                names.push(RoutedName { name, line, port });
+            }
         }
     }
 
@@ -210,8 +238,8 @@ fn read_yaml(
     let Some(root) = document.root() else {
         return Ok(());
     };
-    for section in SECTIONS {
-        let Some(section) = document.value(root, section)? else {
+    for protocol in SECTIONS {
+        let Some(section) = document.value(root, protocol)? else {
             continue;
         };
         let Some(routers) = document.value(section, "routers")? else {
@@ -220,7 +248,7 @@ fn read_yaml(
         for (name, router) in document.entries(routers)? {
             let rule = document.value(router, "rule")?;
             if let Some(rule) = rule.and_then(|rule| document.text(rule)) {
-                reader.router(name, rule);
+                reader.router(name, rule, port(protocol, has_yaml_tls(document, router)));
             }
         }
     }
@@ -241,6 +269,16 @@ fn read_yaml(
     Ok(())
 }
 
+fn has_yaml_tls(document: &YamlDocument<'_>, router: NodeId) -> bool {
+    let option = |key| document.value(router, key).ok().flatten();
+    let entry_points = option("entryPoints").map_or(&[][..], |list| document.items(list));
+    option("tls").is_some()
+        || entry_points
+            .iter()
+            .filter_map(|entry_point| document.text(*entry_point))
+            .any(|entry_point| HTTPS_ENTRY_POINTS.contains(&entry_point))
+}
+
 /// Parses a TOML text and collects its routers.
 fn read_toml(text: &str, reader: &mut TraefikRouterCollector<'_>) -> Result<(), TraefikFileError> {
     check_size(text)?;
@@ -255,12 +293,12 @@ fn read_toml(text: &str, reader: &mut TraefikRouterCollector<'_>) -> Result<(), 
         let message = format!("{}{hint}", error.message());
         TraefikFileError::Toml { line, message }
     })?;
-    for section in SECTIONS {
-        let section = get_ignore_case(&root, section).and_then(toml::Value::as_table);
+    for protocol in SECTIONS {
+        let section = get_ignore_case(&root, protocol).and_then(toml::Value::as_table);
         let routers = section.and_then(|section| get_ignore_case(section, "routers")?.as_table());
         for (name, router) in routers.into_iter().flatten() {
             if let Some(rule) = toml_rule(router) {
-                reader.router(name, rule);
+                reader.router(name, rule, port(protocol, has_toml_tls(router)));
             }
         }
     }
@@ -280,6 +318,22 @@ fn read_toml(text: &str, reader: &mut TraefikRouterCollector<'_>) -> Result<(), 
 
 fn toml_rule(router: &toml::Value) -> Option<&str> {
     get_ignore_case(router.as_table()?, "rule")?.as_str()
+}
+
+fn has_toml_tls(router: &toml::Value) -> bool {
+    let option = |key| get_ignore_case(router.as_table()?, key);
+    let entry_points = option("entryPoints").and_then(toml::Value::as_array);
+    option("tls").is_some()
+        || entry_points
+            .into_iter()
+            .flatten()
+            .filter_map(toml::Value::as_str)
+            .any(|entry_point| HTTPS_ENTRY_POINTS.contains(&entry_point))
+}
+
+/// Returns the probable port of a router in one of the [`SECTIONS`].
+fn port(section: &str, has_tls: bool) -> Option<SitePort> {
+    (section == "http").then_some(if has_tls { HTTPS } else { HTTP })
 }
 
 /// Returns whether a key is `routers`, or a dotted form such as `http.routers`.

@@ -1,12 +1,15 @@
 //! `traefik-externals` as a source of names.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use portolan_corefile::form::{ArgumentListKind, DirectiveSyntax};
 use portolan_corefile::position::Located;
 use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::token::RawDirective;
 use portolan_corefile::unknown_action::UnknownNameAction;
+use portolan_file_watch::paths::{DirectoryScanMode, FileSelectionRules};
+use portolan_file_watch::{FileMonitorConfig, path_texts};
 use portolan_host_network::HostAddressConsumer;
 use portolan_proto::{Name, Rtype};
 use portolan_server::LookupLog;
@@ -15,20 +18,25 @@ use portolan_source::{
     SourceEffects, SourceInspector, SourceLayer, SourceServices, SourceUsage, StartedSource,
 };
 use portolan_table::{
-    LoadPolicy, RecordSource, SourceDetails, SourceKind, SourceLoad, WildcardDepth,
+    LoadPolicy, RecordSource, SourceDetails, SourceKind, SourceLoad, TableLayerId, WildcardDepth,
 };
 
 use super::directive::{FORM, setup};
+use super::router::router_with;
 use super::{
-    PLUGIN, TRAEFIK_FILE, TraefikExternals, TraefikMetrics, TraefikTask, TraefikTaskInputs,
-    process_variables, router_with,
+    EXCLUDED, EXTENSIONS, MAX_FILE_SIZE, MAX_FILES, PLUGIN, TRAEFIK_FILE, TraefikExternals,
+    TraefikMetrics,
 };
-use crate::FileTaskHandle;
+use crate::environment::process_variables;
+use crate::reader::ReaderSettings;
+use crate::site::Proxy;
+use crate::site_table::{SiteGrouping, SiteLayers};
+use crate::task::{ProxyTask, ProxyTaskHandle, ProxyTaskSettings};
 
 /// Finds the routers of one directive, and its files that cannot be parsed.
 struct TraefikInspector {
     config: Arc<TraefikExternals>,
-    task: FileTaskHandle,
+    task: ProxyTaskHandle,
 }
 
 /// Counts the queries that reach the directive.
@@ -94,18 +102,9 @@ impl NameSource for TraefikExternals {
         context: &SourceContext<'_>,
     ) -> anyhow::Result<StartedSource> {
         let config = Arc::new(self.clone());
-        let inputs = TraefikTaskInputs {
-            layer: context.layer(),
-            variables: Arc::new(process_variables()),
-            host_ips: ADDRESS_CONSUMER.follow(&self.host, &context.host()),
-        };
-        let task = TraefikTask::spawn(
-            Arc::clone(&config),
-            inputs,
-            context.batches(),
-            metrics.clone(),
-            &context.tasks,
-        );
+        let settings = self.task_settings(context.layer(), metrics);
+        let addresses = ADDRESS_CONSUMER.follow(&self.host, &context.host());
+        let task = ProxyTask::spawn(settings, addresses, context.batches(), &context.tasks);
         let load = SourceLoad {
             subject: "Traefik's files".into(),
             policy: LoadPolicy::FILES,
@@ -116,6 +115,55 @@ impl NameSource for TraefikExternals {
             lookup_log: Some(Arc::new(TraefikQueryCounter(metrics.clone()))),
             ..StartedSource::new(vec![load], Arc::new(TraefikInspector { config, task }))
         })
+    }
+}
+
+impl TraefikExternals {
+    pub(super) fn task_settings(
+        &self,
+        layer: TableLayerId,
+        metrics: &TraefikMetrics,
+    ) -> ProxyTaskSettings {
+        let monitor = FileMonitorConfig {
+            plugin: PLUGIN,
+            kind: "Traefik file",
+            missing: "directory does not exist yet",
+            paths: vec![self.directory.to_string_lossy().into_owned()],
+            optional: &["/etc/traefik/external-enabled"],
+            selection: FileSelectionRules {
+                extensions: &EXTENSIONS,
+                excluded: &EXCLUDED,
+                max_files: MAX_FILES,
+                directories: DirectoryScanMode::Tree,
+            },
+            max_size: MAX_FILE_SIZE,
+            size_remedy: "Split it into smaller files.",
+            reload: Some(self.reload),
+            notify: true,
+            accepts_partial: true,
+        };
+        let reader = ReaderSettings {
+            monitor,
+            proxy: Some(Proxy::Traefik),
+            env_files: path_texts(&self.env_files),
+            variables: process_variables(),
+            variable_remedy: "Set the variable in the environment of this server or in an env_file.",
+            domains: Vec::new(),
+            serves_localhost: true,
+            expects_sites: false,
+            metrics: Some(metrics.clone()),
+        };
+        ProxyTaskSettings {
+            reader,
+            layers: SiteLayers {
+                any_depth: layer,
+                one_label: layer,
+            },
+            grouping: SiteGrouping::ByTraefikFile,
+            hold: Duration::ZERO,
+            ttl: self.ttl,
+            awaits_public_address: !self.host.public.is_empty(),
+        }
     }
 }
 

@@ -3,7 +3,7 @@
 use portolan_table::{SourceDetails, SourceGroupKind, SourceKind};
 
 /// A file of Traefik's dynamic configuration as a source of rows.
-pub static TRAEFIK_FILE: SourceKind = SourceKind {
+pub(crate) static TRAEFIK_FILE: SourceKind = SourceKind {
     word: "traefik",
     label: "Traefik file",
     noun: "router",

@@ -4,13 +4,10 @@ use std::collections::BTreeMap;
 
 use portolan_proto::Name;
 use portolan_text::{unquoted, words};
-use portolan_traefik_rule::RouterRule;
+use portolan_traefik_rule::{HTTPS_ENTRY_POINTS, RouterRule};
 
 use super::{LabelParseOptions, caddy, rules};
 use crate::facts::{ContainerNamingInputs, Labels};
-
-/// The usual names of Traefik's entry point for HTTPS.
-const HTTPS_ENTRY_POINTS: [&str; 3] = ["websecure", "web-secure", "https"];
 
 /// Returns each name of a web site, and whether the labels suggest HTTPS for it.
 pub(crate) fn sites(

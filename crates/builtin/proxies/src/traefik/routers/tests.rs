@@ -347,7 +347,11 @@ fn read(path: &str, text: &str) -> ParsedTraefikRouters {
 }
 
 fn names(parsed: &ParsedTraefikRouters) -> Vec<String> {
-    parsed.names.iter().map(Name::to_string).collect()
+    parsed
+        .names
+        .iter()
+        .map(|routed| routed.name.to_string())
+        .collect()
 }
 
 fn variables() -> EnvVariables {

@@ -1,13 +1,22 @@
 use std::fs;
+use std::net::IpAddr;
 use std::os::unix::fs::symlink;
 use std::time::Duration;
 
 use portolan_table::{LoadState, TableLayerId};
+use tokio::sync::watch;
 
 use super::*;
+use crate::environment::EnvVariables;
 use crate::fixture;
 use crate::fixture::RunningTask;
-use crate::traefik::EnvVariables;
+use crate::task::ProxyTask;
+
+/// The inputs of a task that do not come from the configuration.
+struct TraefikTaskInputs {
+    variables: EnvVariables,
+    host_ips: watch::Receiver<Vec<IpAddr>>,
+}
 
 type TraefikFixture = fixture::FilesFixture<TraefikMetrics>;
 
@@ -389,7 +398,9 @@ impl TraefikFixture {
 
     fn start_with(&self, config: TraefikExternals, inputs: TraefikTaskInputs) -> RunningTask {
         self.spawn("d", |changes, tasks| {
-            TraefikTask::spawn(config.into(), inputs, changes, self.families.clone(), tasks)
+            let mut settings = config.task_settings(TableLayerId(1), &self.families);
+            settings.reader.variables = inputs.variables;
+            ProxyTask::spawn(settings, inputs.host_ips, changes, tasks)
         })
     }
 
@@ -409,8 +420,7 @@ impl TraefikFixture {
 fn inputs() -> TraefikTaskInputs {
     let addresses = vec!["192.0.2.1".parse().unwrap(), "2001:db8::1".parse().unwrap()];
     TraefikTaskInputs {
-        layer: TableLayerId(1),
-        variables: Arc::default(),
+        variables: EnvVariables::new(),
         host_ips: watch::channel(addresses).1,
     }
 }
@@ -429,11 +439,9 @@ fn templated(variables: &[&str]) -> String {
     format!("http:\n  routers:\n{routers}")
 }
 
-fn variables(pairs: &[(&str, &str)]) -> Arc<EnvVariables> {
-    Arc::new(
-        pairs
-            .iter()
-            .map(|&(name, value)| (name.to_owned(), value.to_owned()))
-            .collect(),
-    )
+fn variables(pairs: &[(&str, &str)]) -> EnvVariables {
+    pairs
+        .iter()
+        .map(|&(name, value)| (name.to_owned(), value.to_owned()))
+        .collect()
 }
