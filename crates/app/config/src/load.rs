@@ -155,6 +155,7 @@ fn build_and_validate(
     config.digest = digest(&raw, &config.blocks);
     if !sink.has_errors() {
         warn_about(&config, &mut sink);
+        sources::warn_of_unused_variables(&config.blocks, &env, &start, &mut sink);
     }
     sink.secrets.extend(&env.found());
     let ignored = std::mem::take(&mut sink.ignored);

@@ -55,6 +55,8 @@ pub struct SourceTraits {
     pub names_services: bool,
     /// Its line in `portolan check`, in place of one that describes its `fallthrough`.
     pub note: Option<&'static str>,
+    /// The environment variable with which people turn it on. Setting that without the directive causes a warning.
+    pub enabling_variable: Option<&'static str>,
 }
 
 /// The place of a source of names relative to the zones of its server block.
@@ -89,6 +91,7 @@ impl SourceTraits {
         takes_all_reverse_queries: false,
         names_services: true,
         note: None,
+        enabling_variable: None,
     };
 }
 

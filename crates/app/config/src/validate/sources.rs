@@ -1,7 +1,8 @@
 //! The checks that all sources of local names share.
 
 use portolan_corefile::diagnostic::{ConfigError, Diagnostics};
-use portolan_corefile::position::Located;
+use portolan_corefile::environment::Env;
+use portolan_corefile::position::{Located, SourcePosition};
 use portolan_source::SourceUsage;
 
 use crate::directive::ServerBlock;
@@ -55,6 +56,27 @@ pub(crate) fn warn_of_missing_publisher(block: &ServerBlock, sink: &mut Diagnost
                 source.position(),
                 "'publish_only' has no publisher: add 'publish' to the block",
             );
+        }
+    }
+}
+
+/// Warns of each variable that is meant to turn on a source, if no block has its directive.
+pub(crate) fn warn_of_unused_variables(
+    blocks: &[Located<ServerBlock>],
+    env: Env<'_>,
+    position: &SourcePosition,
+    sink: &mut Diagnostics,
+) {
+    for definition in source_definitions() {
+        let name = definition.syntax.name();
+        let mut sources = blocks.iter().flat_map(|block| &block.name_sources);
+        if let Some(variable) = definition.traits.enabling_variable
+            && env.value(variable).is_some_and(|value| !value.is_empty())
+            && !sources.any(|source| source.name() == name)
+        {
+            let message =
+                format!("{variable} has no effect: add the line '{name}' to a server block");
+            sink.warn(position, message);
         }
     }
 }

@@ -227,6 +227,62 @@ fn the_process_variables_of_external_dns_docker_apply_to_a_server_that_publishes
 }
 
 #[test]
+fn an_invalid_variable_of_a_proxy_is_an_error_unless_the_property_is_written() {
+    for (name, value, message, property) in [
+        (
+            "PROXY_DOMAIN",
+            "*.example.org",
+            "is not a domain",
+            "domain example.org",
+        ),
+        (
+            "PROXY_ENV",
+            "example.org",
+            "NAME=VALUE",
+            "env DOMAIN=example.org",
+        ),
+        (
+            "PROXY_ADDRESS",
+            "nas",
+            "is not an IPv4 or IPv6 address",
+            "address 192.0.2.1",
+        ),
+    ] {
+        let variables = [("PROXY_FILES", "/srv/proxy"), (name, value)];
+        let error = load_with(". {\nproxy-names\n}", &variables).unwrap_err();
+        assert!(error.contains(name) && error.contains(message), "{error}");
+        load_with(
+            &format!(". {{\nproxy-names {{\n{property}\n}}\n}}"),
+            &variables,
+        )
+        .unwrap();
+    }
+}
+
+#[test]
+fn proxy_names_runs_only_with_paths_and_paths_without_it_cause_a_warning() -> Result<(), String> {
+    for (directive, paths, source_count, warning_count) in [
+        ("proxy-names", "", 0, 0),
+        ("proxy-names", "/a,/b", 1, 0),
+        ("", "/a", 0, 1),
+        ("", "", 0, 0),
+    ] {
+        let loaded = load_with(
+            &format!(". {{\n{directive}\nwhoami\n}}"),
+            &[("PROXY_FILES", paths)],
+        )?;
+        assert_eq!(loaded.config.blocks[0].name_sources.len(), source_count);
+        assert_eq!(
+            loaded.warnings.len(),
+            warning_count,
+            "{:?}",
+            loaded.warnings
+        );
+    }
+    Ok(())
+}
+
+#[test]
 fn every_variable_is_tested_and_documented() -> std::io::Result<()> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut sources = String::new();
