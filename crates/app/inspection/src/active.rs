@@ -16,6 +16,7 @@ use portolan_docker::Linger;
 use portolan_docker_cluster::ContainerEngineHandle;
 use portolan_forward::Resolver;
 use portolan_problems::ProblemReporter;
+use portolan_proxies::PROXY_PATH;
 use portolan_runtime::clock::{now, wall_time};
 use portolan_server::RuntimeServerBlock;
 use portolan_table::{SourceGroupKind, TableLayerId};
@@ -82,6 +83,14 @@ impl ActiveConfig {
 }
 
 impl ActiveConfigSnapshot {
+    /// Returns whether a source reads the files of a reverse proxy.
+    pub(crate) fn reads_proxy_files(&self) -> bool {
+        self.sources
+            .iter()
+            .flat_map(|source| source.definition.kinds)
+            .any(|kind| *kind.group == PROXY_PATH)
+    }
+
     /// Returns the first configured address of the host.
     pub(crate) fn host_ip(&self) -> Option<String> {
         self.blocks.iter().find_map(|block| block.address.clone())

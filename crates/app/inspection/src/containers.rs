@@ -4,6 +4,7 @@
 //! of the engines add the rest.
 
 mod item;
+mod sites;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -18,6 +19,7 @@ use serde::{Deserialize, Serialize};
 
 use self::item::ContainerFacts;
 pub use self::item::{ContainerItem, ContainerList};
+pub use self::sites::SiteItem;
 use crate::active::ActiveConfigSnapshot;
 use crate::records::hidden::TableRecordsOfName;
 use crate::records::owner::owner;
@@ -33,6 +35,8 @@ pub struct EngineContainers {
     pub host: String,
     /// The containers, or `None` if the engine has not replied.
     pub containers: Option<Vec<WorkloadSummary>>,
+    /// Whether the sites of Caddy are expected in labels, but seem to be in a Caddyfile that is not read.
+    pub has_unread_caddyfile: bool,
 }
 
 /// The host, the name and the short ID of a container. Cloned machines have the same IDs.
@@ -75,11 +79,17 @@ impl ServerView {
                 let snapshot = watcher.snapshot().await.filter(EngineSnapshot::is_current);
                 let cache = Arc::clone(summaries);
                 let summarize = move || {
-                    snapshot.map(|snapshot| snapshot.summaries(&zone, &mut cache.lock(), now()))
+                    let snapshot = snapshot?;
+                    let summaries = snapshot.summaries(&zone, &mut cache.lock(), now());
+                    Some((summaries, snapshot.suggests_caddyfile()))
                 };
+                let (containers, suggests_caddyfile) =
+                    scan::run(summarize).await.ok().flatten().unzip();
                 all.push(EngineContainers {
                     host: engine_host(&config, &watcher.config.member, &self.host()),
-                    containers: scan::run(summarize).await.ok().flatten(),
+                    containers,
+                    has_unread_caddyfile: suggests_caddyfile == Some(true)
+                        && !config.reads_proxy_files(),
                 });
             }
         }

@@ -23,19 +23,32 @@ const REPLY_TIMEOUT: Duration = Duration::from_millis(900);
 pub struct ContainerReplies(Mutex<Option<(Instant, MemberReplies)>>);
 
 impl MemberReporter {
-    /// Returns the containers of all members that match `search`.
+    /// Returns the containers and the sites of all members that match `search`.
     pub async fn containers(&self, search: &str, is_authorized: bool) -> ContainerList {
         let mut notes = Vec::new();
         let mut items = self
             .view
-            .containers(self.ask_all_engines(&mut notes), is_authorized)
+            .containers(
+                self.ask_all_engines(&mut notes, is_authorized),
+                is_authorized,
+            )
             .await;
         items.retain(|item| item.matches(search));
-        ContainerList { items, notes }
+        let mut sites = self.view.sites(is_authorized).await;
+        sites.retain(|site| site.matches(search));
+        ContainerList {
+            items,
+            sites,
+            notes,
+        }
     }
 
-    /// Asks the engines of all members, and adds `notes` about those that do not reply.
-    async fn ask_all_engines(&self, notes: &mut Vec<String>) -> Vec<EngineContainers> {
+    /// Asks the engines of all members, and adds `notes` about the names that may be missing.
+    async fn ask_all_engines(
+        &self,
+        notes: &mut Vec<String>,
+        is_authorized: bool,
+    ) -> Vec<EngineContainers> {
         let (mut engines, others) =
             tokio::join!(self.view.ask_engines(), self.ask_for_containers());
         for reply in others.replies {
@@ -61,6 +74,10 @@ impl MemberReporter {
             .map(|engine| format!("{} (no reply from its engine).", note_prefix(&engine.host)))
             .collect();
         notes.extend(silent);
+        if is_authorized {
+            let with_caddyfile = engines.iter().filter(|engine| engine.has_unread_caddyfile);
+            notes.extend(with_caddyfile.map(|engine| caddyfile_note(&engine.host)));
+        }
         engines
     }
 
@@ -74,4 +91,11 @@ impl MemberReporter {
         *latest = Some((now(), replies.clone()));
         replies
     }
+}
+
+fn caddyfile_note(host: &str) -> String {
+    format!(
+        "Caddy runs on {host}, but no container there has a label for it. To serve the sites in its \
+         Caddyfile, set PROXY_FILES on that host to the directory of that file."
+    )
 }

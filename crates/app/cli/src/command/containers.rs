@@ -20,7 +20,7 @@ pub(super) struct ContainersArgs {
 pub(super) fn run(options: &ServerOptions, args: &ContainersArgs) -> anyhow::Result<u8> {
     let path = api_path("containers", &[("q", args.text.as_ref())]);
     let body = fetch(options, &args.server, &path)?;
-    let ContainerList { items, notes } = parse_response(&body)?;
+    let ContainerList { items, notes, .. } = parse_response(&body)?;
     let head = [
         "HOST",
         "PROJECT",

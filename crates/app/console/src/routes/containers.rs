@@ -5,7 +5,7 @@ use portolan_admin::error::UrlParameterError;
 use portolan_admin::handler::{get, respond};
 use portolan_admin::url::link;
 use portolan_admin::{AdminRequest, AdminResponse, AdminRoute, fields};
-use portolan_inspection::containers::{ContainerItem, ContainerList};
+use portolan_inspection::containers::{ContainerItem, ContainerList, SiteItem};
 use portolan_inspection::text::count;
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -29,10 +29,14 @@ struct ContainersPage<'a> {
     unnamed: &'a [ContainerItem],
     /// The number of containers that are not shown.
     omitted: usize,
+    /// The sites of reverse proxies, for each host.
+    site_hosts: Vec<&'a [SiteItem]>,
+    /// The number of sites that are not shown.
+    omitted_sites: usize,
     notes: &'a [String],
 }
 
-/// The number of containers that the page shows with a name, and again without one.
+/// The number of containers that the page shows with a name, and again without one, and of sites.
 const MAX_ROWS: usize = 1_000;
 
 const NOT_AUTHORIZED: &str = "Ports and containers without a name are shown only to root, to the server's user, and with a token.";
@@ -73,7 +77,13 @@ async fn list(
     Ok(console.members.containers(&search, is_authorized).await)
 }
 
-fn page(frame: PageLayout, ContainerList { items, notes }: &ContainerList) -> AdminResponse {
+fn page(frame: PageLayout, list: &ContainerList) -> AdminResponse {
+    let ContainerList {
+        items,
+        sites,
+        notes,
+    } = list;
+    let shown_sites = sites.get(..MAX_ROWS).unwrap_or(sites);
     let (named, unnamed) = items.split_at(items.partition_point(|item| !item.names.is_empty()));
     let named = named.get(..MAX_ROWS).unwrap_or(named);
     let unnamed = unnamed.get(..MAX_ROWS).unwrap_or(unnamed);
@@ -89,6 +99,10 @@ fn page(frame: PageLayout, ContainerList { items, notes }: &ContainerList) -> Ad
             .collect(),
         unnamed,
         omitted: items.len() - named.len() - unnamed.len(),
+        site_hosts: shown_sites
+            .chunk_by(|left, right| left.owner.host == right.owner.host)
+            .collect(),
+        omitted_sites: sites.len() - shown_sites.len(),
         notes,
     }))
 }

@@ -7,7 +7,7 @@ use portolan_proto::Name;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::ContainerKey;
+use super::{ContainerKey, SiteItem};
 use crate::RecordItem;
 use crate::items::ListedContainerState;
 use crate::text::display_name;
@@ -18,6 +18,9 @@ use crate::text::search::contains_search;
 pub struct ContainerList {
     /// The containers by host and project. This host comes first, and containers without a name last.
     pub items: Vec<ContainerItem>,
+    /// The sites in the files of reverse proxies, by host and name.
+    #[serde(default)]
+    pub sites: Vec<SiteItem>,
     /// A sentence for each reason why details are missing.
     pub notes: Vec<String>,
 }
@@ -90,17 +93,12 @@ impl ContainerItem {
     /// Returns whether each word of `search` is part of one of its fields, ignoring case.
     pub fn matches(&self, search: &str) -> bool {
         let state = self.state.to_string();
-        search
-            .split_whitespace()
-            .map(str::to_lowercase)
-            .all(|word| {
-                [&self.names, &self.addresses, &self.ports]
-                    .into_iter()
-                    .flatten()
-                    .chain([&self.host, &self.container, &state])
-                    .chain(&self.project)
-                    .any(|field| contains_search(&field.to_lowercase(), &word))
-            })
+        let fields = [&self.names, &self.addresses, &self.ports]
+            .into_iter()
+            .flatten()
+            .chain([&self.host, &self.container, &state])
+            .chain(&self.project);
+        has_all_words(fields, search)
     }
 }
 
@@ -222,6 +220,21 @@ impl ContainerFacts {
     }
 }
 
+/// Returns whether each word of `search` is part of one of `fields`, ignoring case.
+pub(super) fn has_all_words<'a>(
+    fields: impl Iterator<Item = &'a String> + Clone,
+    search: &str,
+) -> bool {
+    search
+        .split_whitespace()
+        .map(str::to_lowercase)
+        .all(|word| {
+            fields
+                .clone()
+                .any(|field| contains_search(&field.to_lowercase(), &word))
+        })
+}
+
 /// Says how to serve the names of a container's proxies, if any are left.
 fn proxy_hint(names: &BTreeMap<String, String>) -> Option<String> {
     let proxy = names.values().next()?;
@@ -236,7 +249,7 @@ fn proxy_hint(names: &BTreeMap<String, String>) -> Option<String> {
     ))
 }
 
-/// Builds a link from a valid host name and a number, so that neither a label nor a member can put anything else into it.
+/// Returns the link to a container's web application at `name`, which has `addresses`.
 fn url(name: &str, addresses: &[String], summary: &WorkloadSummary) -> Option<String> {
     let WebPort {
         number: port,
@@ -246,6 +259,11 @@ fn url(name: &str, addresses: &[String], summary: &WorkloadSummary) -> Option<St
     if address.is_some_and(|address| !addresses.contains(&address.to_string())) {
         return None;
     }
+    site_url(name, port, is_https)
+}
+
+/// Builds a link from a valid host name and a number, so that neither a label nor a member can put anything else into it.
+pub(super) fn site_url(name: &str, port: u16, is_https: bool) -> Option<String> {
     let host = display_name(
         &Name::from_host(name)
             .ok()

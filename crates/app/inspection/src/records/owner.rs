@@ -10,13 +10,18 @@ use crate::text::format_timestamp;
 
 /// Converts the source of a table record to a description of its owner. `host` is the name of this host.
 pub fn owner(source: &RecordSource, host: &str) -> RecordProvenance {
-    let (kind, details) = match source {
+    let (kind, details) = describe(source);
+    RecordProvenance::new(kind, details, host)
+}
+
+/// Returns the kind and the details of a source of this member or of another.
+pub(crate) fn describe(source: &RecordSource) -> (&'static SourceKind, SourceDetails) {
+    match source {
         RecordSource::Local(source) => (source.kind, (source.kind.details)(source)),
         RecordSource::Remote { caption, .. } => {
             remote_details(&caption.0, source.remote_host().unwrap_or_default())
         }
-    };
-    RecordProvenance::new(kind, details, host)
+    }
 }
 
 /// Reads the kind and the details of a source from the title that its member has sent.

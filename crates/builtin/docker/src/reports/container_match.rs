@@ -68,6 +68,8 @@ pub enum ContainerMatchReason {
     /// No container has the name. This one is nginx-proxy, but reading its variables is not
     /// enabled.
     VariablesNotRead,
+    /// No container has the name, or a label for Caddy. This one runs Caddy, so its Caddyfile may have it.
+    CaddyfileNotRead,
     /// No container has the name. This one is a Swarm task, but Swarm services are not read.
     ServicesNotRead,
 }

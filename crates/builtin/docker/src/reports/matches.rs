@@ -66,6 +66,10 @@ impl EngineSnapshot {
                 // A container of the same name is the best hint.
                 .min_by_key(|hint| hint.reason != ContainerMatchReason::SameContainerName);
             matches.extend(hint);
+            let caddy = self.caddy_without_labels();
+            matches.extend(
+                caddy.map(|caddy| new_match(caddy, ContainerMatchReason::CaddyfileNotRead)),
+            );
         }
         matches
     }

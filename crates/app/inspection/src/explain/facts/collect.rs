@@ -167,7 +167,7 @@ impl QueryFactCollector<'_> {
                 LocalRecordPresence::Nothing => self.near_misses(),
                 _ => Vec::new(),
             },
-            unread: self.source_matches.unread_hints(self.block),
+            unread: self.source_matches.unread_hints(self.block, self.layout),
             ..MissingNameFacts::default()
         };
         QueryFacts {
@@ -585,6 +585,7 @@ impl QueryFactCollector<'_> {
             ContainerMatchReason::Served(_)
             | ContainerMatchReason::SameContainerName
             | ContainerMatchReason::VariablesNotRead
+            | ContainerMatchReason::CaddyfileNotRead
             | ContainerMatchReason::ServicesNotRead => return None,
             ContainerMatchReason::Stopped => UnservedNameReason::Stopped,
             ContainerMatchReason::Unhealthy => UnservedNameReason::Unhealthy,
