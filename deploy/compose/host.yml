@@ -33,6 +33,11 @@ services:
       COREDNS_VERSION_PORT: ${COREDNS_VERSION_PORT:-off}
       # Upstream DNS servers, separated by spaces. The default is in coredns/Corefile.
       UPSTREAMS: ${UPSTREAMS:-}
+      # The absolute path of a reverse proxy's files, and its settings. See docs/guides/proxy.md.
+      PROXY_FILES: ${PROXY_FILES:-}
+      PROXY_DOMAIN: ${PROXY_DOMAIN:-}
+      PROXY_ENV: ${PROXY_ENV:-}
+      PROXY_ADDRESS: ${PROXY_ADDRESS:-}
       NODE_NAME: ${NODE_NAME:-}
       CLUSTER_ENABLED: ${CLUSTER_ENABLED:-}
       CLUSTER_SEEDS: ${CLUSTER_SEEDS:-}
@@ -41,6 +46,11 @@ services:
       - /var/run/docker.sock:/var/run/docker.sock:ro
       - ./coredns:/etc/coredns:ro
       - ./hosts.d:/etc/hosts.d:ro
+      # Unlike the short form, this one never creates the directory.
+      - type: bind
+        source: ${PROXY_FILES:-/dev/null}
+        target: ${PROXY_FILES:-/no-proxy-files}
+        read_only: true
       - state:/var/lib/portolan
 
 volumes:

@@ -25,6 +25,11 @@ services:
       HOSTIP: ${HOSTIP:?set it to the address of this host, such as 192.168.16.61}
       # Upstream DNS servers, separated by spaces. The default is in coredns/Corefile.
       UPSTREAMS: ${UPSTREAMS:-}
+      # The absolute path of a reverse proxy's files, and its settings. See docs/guides/proxy.md.
+      PROXY_FILES: ${PROXY_FILES:-}
+      PROXY_DOMAIN: ${PROXY_DOMAIN:-}
+      PROXY_ENV: ${PROXY_ENV:-}
+      PROXY_ADDRESS: ${PROXY_ADDRESS:-}
     ports:
       # UDP is published per address, or other containers on this host get no
       # answers: see "Published ports" in docs/install/container.md. Add a line for each
@@ -41,6 +46,11 @@ services:
       # a container that mounts only that file keeps seeing the old version.
       - ./coredns:/etc/coredns:ro
       - ./hosts.d:/etc/hosts.d:ro
+      # Unlike the short form, this one never creates the directory.
+      - type: bind
+        source: ${PROXY_FILES:-/dev/null}
+        target: ${PROXY_FILES:-/no-proxy-files}
+        read_only: true
       - state:/var/lib/portolan
     deploy:
       resources:

@@ -32,6 +32,12 @@ services:
       COREDNS_VERSION_PORT: ${COREDNS_VERSION_PORT:-off}
       # The reverse proxies whose names for containers are served too: traefik, caddy or nginx-proxy.
       NAMES_OF: ${NAMES_OF:-}
+      # The absolute path of the directory with the files of nginx, Nginx Proxy Manager, SWAG,
+      # Caddy or Traefik. docs/guides/proxy.md describes it, and the three variables after it.
+      PROXY_FILES: ${PROXY_FILES:-}
+      PROXY_DOMAIN: ${PROXY_DOMAIN:-}
+      PROXY_ENV: ${PROXY_ENV:-}
+      PROXY_ADDRESS: ${PROXY_ADDRESS:-}
       # For several hosts, set these to `true` and to the same secret on each. The guide makes one.
       CLUSTER_ENABLED: ${CLUSTER_ENABLED:-}
       CLUSTER_SECRET: ${CLUSTER_SECRET:-}
@@ -50,6 +56,12 @@ services:
       - /var/run/docker.sock:/var/run/docker.sock:ro
       # Set CONFIG_DIRECTORY=./local to use your own copy of the Corefile.
       - ${CONFIG_DIRECTORY:-.}:/etc/coredns:ro
+      # Unlike the short form, this one never creates the directory. Without PROXY_FILES, it
+      # mounts nothing of use.
+      - type: bind
+        source: ${PROXY_FILES:-/dev/null}
+        target: ${PROXY_FILES:-/no-proxy-files}
+        read_only: true
       - state:/var/lib/portolan
     deploy:
       resources:

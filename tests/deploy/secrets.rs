@@ -12,10 +12,11 @@ use super::files::{deploy, succeed};
 use crate::cli::fixture::{BINARY, run_to_completion};
 
 /// The pages that make a cluster secret, each with the file that its command writes.
-const CLUSTER_PAGES: [(&str, &str); 6] = [
+const CLUSTER_PAGES: [(&str, &str); 7] = [
     ("../README.md", "cluster.secret"),
     ("../docs/tutorial.md", "cluster.secret"),
     ("../docs/guides/home.md", ".env"),
+    ("../docs/guides/proxy.md", ".env"),
     ("compose/blocking.yml", ".env"),
     ("compose/cluster.yml", ".env"),
     ("compose/host.yml", ".env"),
