@@ -233,7 +233,7 @@ python_modules() {
     python3 -m pip install --quiet --no-warn-conflicts --no-compile --upgrade --target "$tools/python" "${missing[@]}"
 }
 
-# Downloads a file, and checks it against the SHA-256 checksums that its makers publish.
+# Downloads a file, and checks it against the SHA-256 or SHA-512 checksums that its makers publish.
 #
 #   download URL CHECKSUM_URL FILE
 download() {
@@ -241,8 +241,10 @@ download() {
     local curl=(curl --fail --silent --show-error --location) checksum published
     "${curl[@]}" --output "$3" "$1"
     published=$("${curl[@]}" "$2")
-    checksum=$(sha256sum <"$3")
-    [[ $published == *"${checksum%% *}"* ]] || fail "$1 does not match its checksum in $2; try again later"
+    for checksum in "$(sha256sum <"$3")" "$(sha512sum <"$3")"; do
+        [[ $published != *"${checksum%% *}"* ]] || return 0
+    done
+    fail "$1 does not match its checksum in $2; try again later"
 }
 
 # Copies conda-forge's build of a program into a directory. Fails if micromamba or the package is not available.

@@ -4,7 +4,7 @@
 
 # The programs that every test may use: the shells, coreutils, util-linux and the usual tools for text and archives.
 basic_programs="awk base64 basename bash cat chmod chown cmp cp cut date dd dirname echo env false find grep gzip head hostname id install ldd ln ls
-    mkdir mkfifo mktemp mount mv nice nproc nsenter printf prlimit readlink realpath rm rmdir sed seq setpriv sh sha256sum sleep sort stat tail tar
+    mkdir mkfifo mktemp mount mv nice nproc nsenter printf prlimit readlink realpath rm rmdir sed seq setpriv sh sha256sum sha512sum sleep sort stat tail tar
     taskset tee test timeout touch tr true umount uname uniq unshare wc xargs yes"
 
 # What the machine must allow, each with its description. All but the last four include `root`.
@@ -35,6 +35,7 @@ declare -A tool_files=(
     [compose]="docker-compose"
     [coturn]="turnserver"
     [curl]="curl"
+    [current-caddy]="current-caddy"
     [current-compose]="current-compose"
     [dhcpd]="dhcpd"
     [dig]="dig delv dnstap-read nsupdate"

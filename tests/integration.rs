@@ -26,6 +26,7 @@ mod observe;
 mod outgoing;
 mod pools;
 mod problems;
+mod proxies;
 mod publish;
 mod querylog;
 mod server;
