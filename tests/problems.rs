@@ -11,6 +11,7 @@ mod labels;
 mod listeners;
 mod pools;
 mod process;
+mod proxies;
 mod publish;
 mod routing;
 mod state;

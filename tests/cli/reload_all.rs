@@ -63,6 +63,7 @@ fn stanza_for(name: &str, upstream: &str, key: &DnssecKeyFiles, etcd: &EtcdClust
         "timeouts" => block("idle 10s"),
         "tls" => "tls self".to_owned(),
         "transfer" => block("to *"),
+        "proxy-names" => "proxy-names . {\naddress 192.0.2.9\n}".to_owned(),
         "traefik-externals" => block("host_ip 192.0.2.9\ndirectory .\nfallthrough"),
         "view" => "view all {\nexpr client_ip() != '192.0.2.255'\n}".to_owned(),
         "zone" => "zone made.example".to_owned(),

@@ -9,6 +9,7 @@ mod joyride;
 mod limit;
 mod manual;
 mod project;
+mod proxies;
 mod quota;
 mod shipped;
 mod source_build;

@@ -18,7 +18,7 @@ use super::fixture::{
 use crate::cli::fixture::{BINARY, run};
 use crate::gossip::upgrade::released_binary;
 
-/// The address that the names of Traefik's files on each member point to.
+/// The address that the names of the proxy on each member point to.
 const PROXIES: [&str; 2] = ["10.0.1.1", "10.0.1.2"];
 
 /// The address of the containers on the second member.
@@ -95,6 +95,61 @@ fn a_member_that_has_a_name_itself_keeps_its_own_answer() -> anyhow::Result<()> 
         ("hosts.example.org", A, "10.0.0.1"),
     ];
     members.expect(1, &expectations)
+}
+
+#[test]
+fn a_site_of_a_proxy_is_explained_listed_and_withdrawn_on_another_member() -> anyhow::Result<()> {
+    let mut members = Members::new()?;
+    members.add_caddy(0, &["nas.example.org", "wiki.example.org"])?;
+    members.cluster.start()?;
+    members.expect(1, &[("wiki.example.org", A, PROXIES[0])])?;
+    let explained = members.output(1, "explain wiki.example.org")?;
+    let directory = members.directories[0].path().display();
+    let origin = format!("the Caddy site at {directory}/Caddyfile:3 on node1");
+    ensure!(explained.contains(&origin), "{explained}");
+    let listed = members.output(1, "containers --json")?;
+    ensure!(listed.contains("https://wiki.example.org/"), "{listed}");
+
+    members.write_sites(0, &["wiki.example.org"])?;
+    members.expect(
+        1,
+        &[
+            ("nas.example.org", A, NXDOMAIN),
+            ("wiki.example.org", A, PROXIES[0]),
+        ],
+    )
+}
+
+#[test]
+fn a_site_on_two_hosts_has_both_addresses_on_both() -> anyhow::Result<()> {
+    let both = PROXIES.join(" ");
+    let mut members = Members::new()?;
+    members.add_caddy(0, &["wiki.example.org", "nas.example.org"])?;
+    members.add_caddy(1, &["wiki.example.org"])?;
+    members.cluster.start()?;
+    let expect_on_both = |members: &Members, wiki: &str, nas: &str| {
+        let expectations = [("wiki.example.org", A, wiki), ("nas.example.org", A, nas)];
+        members.expect(0, &expectations)?;
+        members.expect(1, &expectations)
+    };
+    expect_on_both(&members, &both, PROXIES[0])?;
+    let explained = members.output(1, "explain wiki.example.org")?;
+    ensure!(
+        explained.contains("on node1") && !explained.contains("shadowed"),
+        "{explained}"
+    );
+
+    members.write_sites(1, &["nas.example.org"])?;
+    expect_on_both(&members, PROXIES[0], &both)?;
+
+    let directive = &mut members.directives(1)[0];
+    *directive = directive.replace("address", "ttl 30\naddress");
+    members.reload(1)?;
+    expect_on_both(&members, PROXIES[0], &both)?;
+
+    members.directives(1).clear();
+    members.reload(1)?;
+    expect_on_both(&members, PROXIES[0], PROXIES[0])
 }
 
 #[test]
@@ -247,6 +302,27 @@ impl Members {
     fn write_routers(&self, number: usize, names: &[&str]) -> anyhow::Result<()> {
         let path = self.directories[number].path().join("routers.yml");
         Ok(fs::write(path, traefik_file(names))?)
+    }
+
+    fn add_caddy(&mut self, number: usize, names: &[&str]) -> anyhow::Result<()> {
+        let directory = self.directories[number].path().display();
+        let directive = format!(
+            "proxy-names {directory} {{\naddress {}\n}}",
+            PROXIES[number]
+        );
+        self.directives(number).push(directive);
+        self.write_sites(number, names)
+    }
+
+    fn write_sites(&self, number: usize, names: &[&str]) -> anyhow::Result<()> {
+        let sites: String = names
+            .iter()
+            .map(|name| format!("{name} {{\n}}\n"))
+            .collect();
+        Ok(fs::write(
+            self.directories[number].path().join("Caddyfile"),
+            sites,
+        )?)
     }
 
     fn reload(&self, number: usize) -> anyhow::Result<()> {

@@ -84,6 +84,31 @@ fn files_are_published_without_containers_and_only_if_all_are_read() -> anyhow::
 
 #[test]
 #[ignore = "needs python"]
+fn the_sites_of_each_proxy_are_published() -> anyhow::Result<()> {
+    let mock = MockProviders::start()?;
+    let directory = tempfile::tempdir()?;
+    std::fs::write(
+        directory.path().join("Caddyfile"),
+        "wiki.example.org {\n}\n",
+    )?;
+    std::fs::write(
+        directory.path().join("a.conf"),
+        "server { server_name nas.example.org; }\n",
+    )?;
+    let corefile = format!(
+        "example.org:@dns {{\nproxy-names {0}/Caddyfile {0}/a.conf {{\naddress 10.0.0.2\n}}\n{1}}}",
+        directory.path().display(),
+        mock.directive("webhook", "names all")
+    );
+    publish(&corefile, &["--once"], 0)?;
+    for label in ["wiki", "nas"] {
+        ensure!(mock.values("webhook", label)? == "A 10.0.0.2", "{label}");
+    }
+    Ok(())
+}
+
+#[test]
+#[ignore = "needs python"]
 fn publisher_with_new_zones_waits_until_their_names_are_collected() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     let directory = tempfile::tempdir()?;

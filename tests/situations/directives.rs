@@ -74,6 +74,7 @@ directives! {
     "hosts" => hosts,
     "k8s_gateway" => k8s_gateway,
     "pool" => pool,
+    "proxy-names" => proxy_names,
     "publish" => publish "needs python" "needs root, python",
     "querylog" => querylog "needs dig" "needs root, dig",
     "secondary" => secondary,
@@ -288,6 +289,15 @@ fn pool(it: &mut Instance) -> anyhow::Result<String> {
     it.peers.push(Box::new(backup));
     Ok(format!(
         "pool {NAME} {{\ntarget 127.0.1.9\nbackup {}\ncheck tcp {port}\ninterval 1s\nfall 1\n}}",
+        it.address
+    ))
+}
+
+fn proxy_names(it: &mut Instance) -> anyhow::Result<String> {
+    it.write("Caddyfile", &format!("{NAME} {{\n}}\n"))?;
+    Ok(format!(
+        "proxy-names {} {{\naddress {}\n}}",
+        it.directory.display(),
         it.address
     ))
 }

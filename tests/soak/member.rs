@@ -205,6 +205,7 @@ fn launch(
             "publisher",
             "owner home\nzone example.org\nlinger 0s\ndebounce 1s\nmax_delete 100%\n",
         )
+        .file("caddy/Caddyfile", "radio.example.org {\n}\n")
         .file(
             "traefik/tv.yml",
             "http:\n  routers:\n    tv:\n      rule: Host(`tv.example.org`)\n",

@@ -1,0 +1,80 @@
+//! Tests of the problems reported for the files of reverse proxies.
+
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt as _;
+
+use anyhow::ensure;
+use hickory_proto::rr::RecordType;
+use portolan_testkit::program::require_root;
+use tempfile::TempDir;
+
+use super::files::{await_healthy, corefile, serve, write};
+use super::{await_cleared, await_raised};
+use crate::server::TestServer;
+
+const DIRECTIVE: &str = "proxy-names . {\naddress 192.0.2.10\n}";
+
+const SITE: &str = "wiki.example.org {\n}\n";
+
+#[test]
+fn a_broken_file_is_a_problem_and_keeps_its_names() -> anyhow::Result<()> {
+    let site = serve(DIRECTIVE, &[("Caddyfile", SITE)])?;
+    await_healthy(&site)?;
+    write(&site, "Caddyfile", "\ndocs.example.org {\n")?;
+    await_raised(&site, "bad_proxy_file", "Caddyfile:2")?;
+    ensure!(site.ports.address("wiki.example.org")?.is_some());
+    ensure!(site.ports.address("docs.example.org")?.is_none());
+    write(&site, "Caddyfile", SITE)?;
+    await_cleared(&site, "bad_proxy_file")?;
+    await_healthy(&site)
+}
+
+#[test]
+fn a_path_without_sites_is_a_problem() -> anyhow::Result<()> {
+    let site = serve(DIRECTIVE, &[])?;
+    await_raised(&site, "no_proxy_sites", "PROXY_FILES")?;
+    write(&site, "Caddyfile", SITE)?;
+    await_cleared(&site, "no_proxy_sites")
+}
+
+#[test]
+fn an_unknown_variable_is_a_problem_and_the_other_names_are_served() -> anyhow::Result<()> {
+    let text = format!("{SITE}docs.{{$DOMAIN}} {{\n}}\n");
+    let site = serve(DIRECTIVE, &[("Caddyfile", &text)])?;
+    await_raised(&site, "skipped_proxy_names", "PROXY_ENV=DOMAIN=VALUE")?;
+    site.ports
+        .await_address("wiki.example.org", [192, 0, 2, 10])?;
+    write(&site, "Caddyfile", SITE)?;
+    await_cleared(&site, "skipped_proxy_names")
+}
+
+#[test]
+#[ignore = "needs root"]
+fn a_directory_that_becomes_private_keeps_its_names_and_the_problem_has_a_command()
+-> anyhow::Result<()> {
+    require_root()?;
+    let directory = TempDir::new()?;
+    let sites = directory.path().join("proxy_host");
+    fs::create_dir(&sites)?;
+    fs::write(
+        sites.join("1.conf"),
+        "server { server_name wiki.example.org; }\n",
+    )?;
+    fs::set_permissions(&directory, Permissions::from_mode(0o755))?;
+    let path = directory.path().display();
+    let directive = DIRECTIVE.replacen('.', &path.to_string(), 1);
+    let site = TestServer::start_with(&corefile(&directive), |launch, _| {
+        launch.args(["--user", "65534:65534"])
+    })?;
+    await_healthy(&site)?;
+
+    fs::set_permissions(&sites, Permissions::from_mode(0o700))?;
+    await_raised(&site, "file_unreadable", &format!("u:65534:rX {path}"))?;
+    let reply = site.udp().query("wiki.example.org", RecordType::A)?;
+    ensure!(
+        reply.answers.iter().map(|record| record.ttl).eq([60]),
+        "{reply}"
+    );
+    fs::set_permissions(&sites, Permissions::from_mode(0o755))?;
+    await_cleared(&site, "file_unreadable")
+}
