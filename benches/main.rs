@@ -21,6 +21,7 @@ mod memory;
 mod names;
 mod options;
 mod pools;
+mod proxies;
 mod publish;
 mod queries;
 mod servers;
@@ -52,7 +53,7 @@ enum ScenarioRunner {
     InTurn(fn(&PortolanBuild, &Options) -> anyhow::Result<()>),
 }
 
-const SCENARIOS: [Scenario; 10] = {
+const SCENARIOS: [Scenario; 11] = {
     use ScenarioRunner::{InTurn, Together};
     [
         Scenario::new("queries", queries::parts, Together(queries::run)),
@@ -68,6 +69,7 @@ const SCENARIOS: [Scenario; 10] = {
         Scenario::new("dnssec", Vec::new, InTurn(dnssec::run)),
         Scenario::new("kubernetes", Vec::new, InTurn(kubernetes::run)),
         Scenario::new("pools", Vec::new, InTurn(pools::run)),
+        Scenario::new("proxies", Vec::new, InTurn(proxies::run)),
         Scenario::new("publish", publish::parts, InTurn(publish::run)),
     ]
 };
