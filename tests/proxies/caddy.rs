@@ -104,7 +104,7 @@ fn written_caddyfiles_give_the_names_that_caddy_matches() -> anyhow::Result<()> 
         "(old) {\n{args.0} {\nrespond ok\n}\n}\nimport old a.example.org\n",
         "(hosts) {\n*.example.org {\n@a {\n{blocks.one}\n{blocks.two}\n}\nabort @a\n}\n}\n\
          import hosts {\none {\nhost a.example.org\n}\ntwo host b.example.org\n}\n",
-        "\u{feff}a.example.org {\r\n\trespond <<END\r\n\t}\r\n\tEND\r\n}\r\nb.example.org {\r\n}\r\n",
+        "\u{feff}a.example.org {\r\n\trespond <<END\r\n\t} x\r\n\tEND\r\n}\r\nb.example.org {\r\n}\r\n",
     ] {
         let directory = TempDir::new()?;
         write(directory.path(), "Caddyfile", text)?;

@@ -44,7 +44,7 @@ const NAMES: [&str; 8] = [
 /// Other lines of a site.
 const DIRECTIVES: [&str; 6] = [
     "add_header X-Note \"server_name NAME.example.org; } \\\" {\";",
-    "add_header X-Note 'a;\n}';",
+    "set $c 'a;\n}';",
     "# server_name NAME.example.org; }",
     "set $a a#b}c;",
     "location ~ \"^/[a-z]{2}/\" { return 404; }",
@@ -120,7 +120,7 @@ impl Generator<'_> {
             .map(|module| format!("{module}_temp_path .;"))
             .concat();
         let mut main = format!(
-            "daemon off; master_process off; pid nginx.pid; events {{}}\n\
+            "daemon off; master_process off; user root; pid nginx.pid; events {{}}\n\
              http {{ access_log off; {temporary}\n\
              server {{ listen 127.0.0.1:{} default_server; return 200 '{NO_SITE}'; }}\n\
              include conf.d/*.conf; include {}/sites-enabled/*;\n",
