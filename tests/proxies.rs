@@ -7,7 +7,7 @@ mod variables;
 use std::fs;
 use std::path::Path;
 
-use anyhow::Context as _;
+use anyhow::{Context as _, ensure};
 use serde_json::Value;
 
 use crate::cli::fixture::run;
@@ -21,10 +21,13 @@ fn serve(directory: &Path) -> anyhow::Result<TestServer> {
     ))
 }
 
-/// Returns the sites that the server lists, once it has read its files.
+/// Returns the sites that the server lists, once it has read its files. Fails if it has skipped any.
 fn sites(server: &TestServer) -> anyhow::Result<Vec<Value>> {
     // A query for an unknown name waits until the names are in the table.
     server.ports.address("unknown.invalid")?;
+    for problem in ["bad_proxy_file", "skipped_proxy_names"] {
+        ensure!(server.line(problem).is_none(), "{}", server.output());
+    }
     let at = format!("portolan/{}", server.ports.dns);
     let output = run(&["containers", "--json", "--at", &at], &[])?.stdout;
     let list: Value = serde_json::from_str(&output)?;

@@ -46,11 +46,13 @@ services:
       - /var/run/docker.sock:/var/run/docker.sock:ro
       - ./coredns:/etc/coredns:ro
       - ./hosts.d:/etc/hosts.d:ro
-      # Unlike the short form, this one never creates the directory.
+      # The proxy's files. With the default propagation spelled out, no version of Compose creates
+      # a missing directory.
       - type: bind
         source: ${PROXY_FILES:-/dev/null}
         target: ${PROXY_FILES:-/no-proxy-files}
         read_only: true
+        bind: {propagation: rprivate}
       - state:/var/lib/portolan
 
 volumes:

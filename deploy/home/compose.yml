@@ -56,12 +56,13 @@ services:
       - /var/run/docker.sock:/var/run/docker.sock:ro
       # Set CONFIG_DIRECTORY=./local to use your own copy of the Corefile.
       - ${CONFIG_DIRECTORY:-.}:/etc/coredns:ro
-      # Unlike the short form, this one never creates the directory. Without PROXY_FILES, it
-      # mounts nothing of use.
+      # The proxy's files. With the default propagation spelled out, no version of Compose creates
+      # a missing directory.
       - type: bind
         source: ${PROXY_FILES:-/dev/null}
         target: ${PROXY_FILES:-/no-proxy-files}
         read_only: true
+        bind: {propagation: rprivate}
       - state:/var/lib/portolan
     deploy:
       resources:

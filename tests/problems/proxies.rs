@@ -2,6 +2,8 @@
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
+use std::time::UNIX_EPOCH;
 
 use anyhow::ensure;
 use hickory_proto::rr::RecordType;
@@ -10,6 +12,7 @@ use tempfile::TempDir;
 
 use super::files::{await_healthy, corefile, serve, write};
 use super::{await_cleared, await_raised};
+use crate::console::lists::api_get;
 use crate::server::TestServer;
 
 const DIRECTIVE: &str = "proxy-names . {\naddress 192.0.2.10\n}";
@@ -41,7 +44,12 @@ fn a_path_without_sites_is_a_problem() -> anyhow::Result<()> {
 fn an_unknown_variable_is_a_problem_and_the_other_names_are_served() -> anyhow::Result<()> {
     let text = format!("{SITE}docs.{{$DOMAIN}} {{\n}}\n");
     let site = serve(DIRECTIVE, &[("Caddyfile", &text)])?;
-    await_raised(&site, "skipped_proxy_names", "PROXY_ENV=DOMAIN=VALUE")?;
+    await_raised(&site, "skipped_proxy_names", "PROXY_ENV to DOMAIN=")?;
+    let explained = api_get(&site, "explain?name=docs.example.org")?;
+    ensure!(
+        explained["problems"][0]["code"] == "skipped_proxy_names",
+        "{explained:#}"
+    );
     site.ports
         .await_address("wiki.example.org", [192, 0, 2, 10])?;
     write(&site, "Caddyfile", SITE)?;
@@ -62,14 +70,15 @@ fn a_directory_that_becomes_private_keeps_its_names_and_the_problem_has_a_comman
     )?;
     fs::set_permissions(&directory, Permissions::from_mode(0o755))?;
     let path = directory.path().display();
-    let directive = DIRECTIVE.replacen('.', &path.to_string(), 1);
-    let site = TestServer::start_with(&corefile(&directive), |launch, _| {
-        launch.args(["--user", "65534:65534"])
-    })?;
+    let site = serve_unprivileged(directory.path())?;
     await_healthy(&site)?;
 
     fs::set_permissions(&sites, Permissions::from_mode(0o700))?;
-    await_raised(&site, "file_unreadable", &format!("u:65534:rX {path}"))?;
+    await_raised(
+        &site,
+        "file_unreadable",
+        &format!("u:65534:rX {path}/proxy_host"),
+    )?;
     let reply = site.udp().query("wiki.example.org", RecordType::A)?;
     ensure!(
         reply.answers.iter().map(|record| record.ttl).eq([60]),
@@ -77,4 +86,27 @@ fn a_directory_that_becomes_private_keeps_its_names_and_the_problem_has_a_comman
     );
     fs::set_permissions(&sites, Permissions::from_mode(0o755))?;
     await_cleared(&site, "file_unreadable")
+}
+
+#[test]
+#[ignore = "needs root"]
+fn a_file_that_only_root_can_read_is_reported_after_the_switch_of_users() -> anyhow::Result<()> {
+    require_root()?;
+    let directory = TempDir::new()?;
+    let file = directory.path().join("Caddyfile");
+    fs::write(&file, SITE)?;
+    fs::set_permissions(&file, Permissions::from_mode(0o600))?;
+    fs::set_permissions(&directory, Permissions::from_mode(0o755))?;
+    // A file that is new would be read a second time anyway.
+    fs::File::open(&file)?.set_modified(UNIX_EPOCH)?;
+    let site = serve_unprivileged(directory.path())?;
+    await_raised(&site, "file_unreadable", "Caddyfile").map(drop)
+}
+
+/// Starts a server as root, which then switches to a user without privileges.
+fn serve_unprivileged(directory: &Path) -> anyhow::Result<TestServer> {
+    let directive = DIRECTIVE.replacen('.', &directory.to_string_lossy(), 1);
+    TestServer::start_with(&corefile(&directive), |launch, _| {
+        launch.args(["--user", "65534:65534"])
+    })
 }

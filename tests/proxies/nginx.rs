@@ -93,10 +93,9 @@ fn check(seed: u64) -> anyhow::Result<()> {
         let file = file.file_name().context("a file name")?.display();
         let place = format!("{file}:{}", site["owner"]["line"]);
         ensure!(fetch(&host)? == place, "{site}");
-        ensure!(
-            site["url"].is_null() || site["url"] == format!("http://{host}:{}/", generator.port),
-            "{site}"
-        );
+        let is_wildcard = site["name"] != host;
+        let url = (!is_wildcard).then(|| format!("http://{host}:{}/", generator.port));
+        ensure!(site["url"].as_str() == url.as_deref(), "{site}");
         named.insert(host);
     }
     ensure!(!named.is_empty());

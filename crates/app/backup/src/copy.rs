@@ -7,8 +7,8 @@ use std::fs;
 use std::io::{self, BufWriter, Write as _};
 use std::path::{self, Path, PathBuf};
 
-use portolan_inspection::text::shell::shell_word;
 use portolan_state::FileReplacement;
+use portolan_text::shell_word;
 
 use crate::Backup;
 

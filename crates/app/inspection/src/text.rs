@@ -2,7 +2,6 @@
 
 pub mod age;
 pub mod search;
-pub mod shell;
 
 use std::time::{Duration, SystemTime};
 

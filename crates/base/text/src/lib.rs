@@ -13,6 +13,7 @@ pub mod file;
 mod paste_errors;
 mod pattern;
 mod selector;
+mod shell;
 pub mod toml;
 mod words;
 
@@ -20,6 +21,7 @@ pub use decode::{DecodeError, decode, decode_lossy, to_utf8, transcode, utf8_rea
 pub use paste_errors::paste_error_hint;
 pub use pattern::{NamePattern, NamePatternPlaceholder, NamePatternSegment};
 pub use selector::{LabelSelector, LabelSelectorError};
+pub use shell::shell_word;
 pub use words::{is_quote, unquoted, words};
 
 pub use self::base64::base64;

@@ -29,9 +29,14 @@ struct SiteCollector<'t> {
     /// The addresses of the lines so far, if the last one has ended with a comma.
     addresses: Vec<Word<'t>>,
     /// A line without a block, and the lines after it. Unless a site follows, they are the only site.
-    without_braces: Option<(Vec<Word<'t>>, Vec<Line<'t>>)>,
+    without_braces: Option<BracelessSite<'t>>,
     /// The first words of such lines that a site has followed.
     strays: Vec<Word<'t>>,
+}
+
+struct BracelessSite<'t> {
+    addresses: Vec<Word<'t>>,
+    lines: Vec<Line<'t>>,
 }
 
 struct SiteBlock<'t> {
@@ -47,7 +52,7 @@ pub(crate) fn find_sites<'t>(
 ) {
     let mut collector = SiteCollector::default();
     ImportExpander::new(tree, findings).expand_entries(layout, &mut |line| collector.add(line));
-    if let Some((addresses, lines)) = collector.without_braces.take() {
+    if let Some(BracelessSite { addresses, lines }) = collector.without_braces.take() {
         collector.add_block(addresses, &lines);
     }
     for word in &collector.strays {
@@ -61,9 +66,10 @@ pub(crate) fn find_sites<'t>(
 
 impl<'t> SiteCollector<'t> {
     fn add(&mut self, line: Line<'t>) {
-        if let Some((addresses, lines)) = &mut self.without_braces {
+        if let Some(BracelessSite { addresses, lines }) = &mut self.without_braces {
             if !line.starts_site() {
-                return lines.push(line);
+                lines.push(line);
+                return;
             }
             self.strays.extend(addresses.first().cloned());
             self.without_braces = None;
@@ -77,7 +83,10 @@ impl<'t> SiteCollector<'t> {
         match line.block {
             Some(lines) => self.add_block(addresses, &lines),
             None if continues => self.addresses = addresses,
-            None => self.without_braces = Some((addresses, Vec::new())),
+            None => {
+                let lines = Vec::new();
+                self.without_braces = Some(BracelessSite { addresses, lines });
+            }
         }
     }
 
@@ -87,9 +96,10 @@ impl<'t> SiteCollector<'t> {
             return;
         };
         let routes = Routes::of(lines);
-        match first.between("&(", ")") {
-            Some(name) => drop(self.named_routes.insert(name.to_owned(), routes)),
-            None => self.sites.push(SiteBlock { addresses, routes }),
+        if let Some(name) = first.between("&(", ")") {
+            self.named_routes.insert(name.to_owned(), routes);
+        } else {
+            self.sites.push(SiteBlock { addresses, routes });
         }
     }
 }

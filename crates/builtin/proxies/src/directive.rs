@@ -18,8 +18,7 @@ use portolan_corefile::words::ArgumentCursor;
 use portolan_proto::Name;
 use portolan_text::{unquoted, words};
 
-use crate::environment::EnvVariables;
-use crate::findings::is_variable_character;
+use crate::environment::{EnvVariables, is_variable_character};
 use crate::site::Proxy;
 
 pub(crate) const FORM: DirectiveSyntax = DirectiveSyntax::new("proxy-names [PATH...]")
@@ -55,6 +54,9 @@ pub struct ProxyNames {
     pub(crate) host: Option<HostAddresses>,
     pub(crate) ttl: Option<u32>,
 }
+
+/// A parser of the values of a property or a variable, whose error is a message.
+type ValueParser<T> = fn(&[&str]) -> Result<T, String>;
 
 /// Parses one directive. Returns `None` if it has no paths, so that the shipped Corefiles can always have it.
 pub(crate) fn setup(
@@ -93,8 +95,7 @@ impl ProxyNames {
         arguments: &mut ArgumentCursor<'_>,
         scope: &DirectiveParseContext<'_>,
     ) -> Result<(), ConfigError> {
-        let property = arguments.current().text.as_str();
-        match property {
+        match arguments.current().text.as_str() {
             "proxy" => {
                 let word = &arguments.expect()?.text;
                 self.proxy = Some(parse_proxy(word).map_err(|error| arguments.error(error))?);
@@ -105,18 +106,11 @@ impl ProxyNames {
                     .extend(files.map(|token| scope.path(&token.text)));
             }
             "ttl" => self.ttl = Some(read_ttl(arguments)?),
-            "domain" | "env" | "address" => {
-                let values = arguments
-                    .expect_rest()?
-                    .iter()
-                    .map(|token| token.text.as_str());
-                let result = match property {
-                    "domain" => self.add_domains(values),
-                    "env" => self.add_variables(values),
-                    _ => self.set_address(values),
-                };
-                result.map_err(|error| arguments.error(error))?;
-            }
+            "domain" => self.domains.extend(read_values(arguments, parse_domains)?),
+            "env" => self
+                .variables
+                .extend(read_values(arguments, parse_variables)?),
+            "address" => self.address = Some(read_values(arguments, parse_address)?),
             _ => return Err(arguments.unknown_property()),
         }
         arguments.end()
@@ -124,57 +118,68 @@ impl ProxyNames {
 
     /// Fills in the settings that are not written.
     fn read_variables(&mut self, scope: &mut DirectiveParseContext<'_>, position: &SourcePosition) {
-        let mut read =
-            |name: &str, is_written: bool, apply: &mut dyn FnMut(&str) -> Result<(), String>| {
-                if let Some(value) = scope.variable(name)
-                    && !is_written
-                    && let Err(error) = apply(&value)
-                {
-                    scope.error_in(position, format!("invalid {name} env var: {error}"));
-                }
-            };
-        read("PROXY_DOMAIN", !self.domains.is_empty(), &mut |value| {
-            self.add_domains(words(value))
-        });
-        read("PROXY_ENV", !self.variables.is_empty(), &mut |value| {
-            self.add_variables(words(value))
-        });
-        read("PROXY_ADDRESS", self.address.is_some(), &mut |value| {
-            self.set_address(words(value))
-        });
-    }
-
-    fn add_domains<'a>(&mut self, texts: impl Iterator<Item = &'a str>) -> Result<(), String> {
-        for text in texts {
-            match Name::from_host(text) {
-                Ok(domain) if !domain.is_wildcard() => self.domains.push(domain),
-                _ => return Err(format!("'{text}' is not a domain such as example.org")),
-            }
+        if self.domains.is_empty() {
+            self.domains =
+                read_variable(scope, position, "PROXY_DOMAIN", parse_domains).unwrap_or_default();
         }
-        Ok(())
-    }
-
-    fn add_variables<'a>(&mut self, texts: impl Iterator<Item = &'a str>) -> Result<(), String> {
-        for text in texts {
-            match text.split_once('=') {
-                Some((name, value))
-                    if !name.is_empty() && name.chars().all(is_variable_character) =>
-                {
-                    self.variables
-                        .insert(name.to_owned(), unquoted(value).to_owned());
-                }
-                _ => return Err("write each variable as NAME=VALUE, without spaces".to_owned()),
-            }
+        if self.address.is_none() {
+            self.address = read_variable(scope, position, "PROXY_ADDRESS", parse_address);
         }
-        Ok(())
+        let variables = read_variable(scope, position, "PROXY_ENV", parse_variables);
+        for (name, value) in variables.unwrap_or_default() {
+            self.variables.entry(name).or_insert(value);
+        }
     }
+}
 
-    fn set_address<'a>(&mut self, texts: impl Iterator<Item = &'a str>) -> Result<(), String> {
-        let address = HostAddresses::parse(texts)
-            .map_err(|text| format!("'{text}' is not an IPv4 or IPv6 address"))?;
-        self.address = Some(address);
-        Ok(())
-    }
+/// Parses the remaining arguments of a property.
+fn read_values<T>(
+    arguments: &mut ArgumentCursor<'_>,
+    parse: ValueParser<T>,
+) -> Result<T, ConfigError> {
+    let values: Vec<_> = arguments
+        .expect_rest()?
+        .iter()
+        .map(|token| token.text.as_str())
+        .collect();
+    parse(&values).map_err(|error| arguments.error(error))
+}
+
+/// Parses the values in an environment variable. Returns `None` if it is unset or invalid.
+fn read_variable<T>(
+    scope: &mut DirectiveParseContext<'_>,
+    position: &SourcePosition,
+    name: &str,
+    parse: ValueParser<T>,
+) -> Option<T> {
+    let text = scope.variable(name)?;
+    let values: Vec<_> = words(&text).collect();
+    parse(&values)
+        .inspect_err(|error| scope.error_in(position, format!("invalid {name} env var: {error}")))
+        .ok()
+}
+
+fn parse_domains(texts: &[&str]) -> Result<Vec<Name>, String> {
+    let parse = |text: &&str| match Name::from_host(text) {
+        Ok(domain) if !domain.is_wildcard() => Ok(domain),
+        _ => Err(format!("'{text}' is not a domain such as example.org")),
+    };
+    texts.iter().map(parse).collect()
+}
+
+fn parse_variables(texts: &[&str]) -> Result<EnvVariables, String> {
+    let parse = |text: &&str| match text.split_once('=') {
+        Some((name, value)) if !name.is_empty() && name.chars().all(is_variable_character) => {
+            Ok((name.to_owned(), unquoted(value).to_owned()))
+        }
+        _ => Err("write each variable as NAME=VALUE, without spaces".to_owned()),
+    };
+    texts.iter().map(parse).collect()
+}
+
+fn parse_address(texts: &[&str]) -> Result<HostAddresses, String> {
+    HostAddresses::parse(texts.iter().copied())
+        .map_err(|text| format!("'{text}' is not an IPv4 or IPv6 address"))
 }
 
 fn parse_proxy(word: &str) -> Result<Proxy, String> {

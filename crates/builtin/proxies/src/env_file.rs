@@ -10,7 +10,7 @@
 
 use std::borrow::Cow;
 
-use crate::environment::EnvVariables;
+use crate::environment::{EnvVariables, is_variable_character};
 
 /// The parsed content of an env file.
 #[derive(Debug, Default)]
@@ -126,7 +126,7 @@ fn resolve_reference<'v>(
     depth: usize,
 ) -> (Option<Cow<'v, str>>, &'v str) {
     let Some(braced) = text.strip_prefix('{') else {
-        let end = text.find(|c: char| c != '_' && !c.is_ascii_alphanumeric());
+        let end = text.find(|character| !is_variable_character(character));
         let (name, after) = text
             .split_at_checked(end.unwrap_or(text.len()))
             .unwrap_or_default();

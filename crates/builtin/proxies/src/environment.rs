@@ -77,8 +77,12 @@ impl ProxyEnvironment {
                     file.apply(&mut merged, &self.overrides);
                 }
             }
-            let own = self.overrides.iter().filter(|(_, value)| !value.is_empty());
-            merged.extend(own.map(|(name, value)| (name.clone(), value.clone())));
+            for (name, value) in self.overrides.iter() {
+                // Compose passes a variable that is not set as an empty one.
+                if !value.is_empty() || !merged.contains_key(name) {
+                    merged.insert(name.clone(), value.clone());
+                }
+            }
             self.merged = Arc::new(merged);
         }
         Ok(changed)
@@ -98,6 +102,11 @@ impl ProxyEnvironment {
             None => std::future::pending().await,
         }
     }
+}
+
+/// Returns whether a character can be part of the name of a variable.
+pub(crate) fn is_variable_character(character: char) -> bool {
+    character.is_ascii_alphanumeric() || character == '_'
 }
 
 /// Returns the process's environment variables that are valid UTF-8.

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use portolan_proto::Name;
 use portolan_table::SitePort;
 
+use crate::environment::is_variable_character;
 use crate::includes::{IncludeFault, IncludeListing};
 use crate::site::{Place, Proxy, Site};
 use crate::tree::ConfigRoot;
@@ -88,6 +89,20 @@ impl<'t> Findings<'t> {
         listing
     }
 
+    /// Adds the omission for an import of Caddy that cannot be followed.
+    pub(crate) fn omit_import(&mut self, fault: IncludeFault, place: Place) {
+        let is_single_file = self
+            .root
+            .layout
+            .as_ref()
+            .is_some_and(|layout| layout.is_single_file);
+        let fault = match fault {
+            IncludeFault::NoDirectory if is_single_file => IncludeFault::Outside,
+            fault => fault,
+        };
+        self.omit(OmissionCause::Include(fault), place);
+    }
+
     /// Adds the site for a host, unless that is an address or another word that stands for no DNS name.
     pub(crate) fn add_host(&mut self, host: &str, place: Place, port: Option<SitePort>) {
         if !is_meant_as_name(host) {
@@ -102,11 +117,8 @@ impl<'t> Findings<'t> {
 
     pub(crate) fn add_site(&mut self, name: Name, place: Place, port: Option<SitePort>) {
         if self.sites.len() == MAX_SITES {
-            let file = Place {
-                line: None,
-                ..place
-            };
-            return self.omit(OmissionCause::TooManyNames, file);
+            self.omissions.insert(Omission::too_many_names(&place));
+            return;
         }
         self.sites.push(Site {
             name,
@@ -124,20 +136,48 @@ impl<'t> Findings<'t> {
     }
 }
 
-impl OmissionCause {
-    /// Returns the cause for an unknown variable, whose name is at the start of `text`.
-    pub(crate) fn variable(text: &str) -> Self {
-        let name = text
-            .chars()
-            .take_while(|character| is_variable_character(*character))
-            .take(MAX_VARIABLE_LENGTH);
-        Self::Variable(name.collect())
+impl Omission {
+    /// Returns the omission for the file of `place`, which stands for all its names beyond the limit.
+    pub(crate) fn too_many_names(place: &Place) -> Self {
+        Self {
+            cause: OmissionCause::TooManyNames,
+            place: Place {
+                file: Arc::clone(&place.file),
+                line: None,
+            },
+        }
     }
 }
 
-/// Returns whether a character can be part of the name of a variable.
-pub(crate) fn is_variable_character(character: char) -> bool {
-    character.is_ascii_alphanumeric() || character == '_'
+impl OmissionCause {
+    /// Returns a few words that tell the causes of one line apart.
+    pub(crate) fn summary(&self) -> &str {
+        match self {
+            Self::Variable(text) | Self::InvalidName(text) => text,
+            Self::NoDomain => "domain",
+            Self::Placeholder => "placeholder",
+            Self::Expression => "expression",
+            Self::StrayLine => "outside of a site",
+            Self::Include(_) | Self::OutsideOfNamedSite => "include",
+            Self::Loop => "loop",
+            Self::TooComplex => "includes",
+            Self::TooManyNames => "names",
+        }
+    }
+
+    /// Returns the cause for an unknown variable, whose name is at the start of `text`.
+    pub(crate) fn variable(text: &str) -> Self {
+        let name: String = text
+            .chars()
+            .take_while(|character| is_variable_character(*character))
+            .take(MAX_VARIABLE_LENGTH)
+            .collect();
+        if name.is_empty() {
+            Self::Placeholder
+        } else {
+            Self::Variable(name)
+        }
+    }
 }
 
 /// Returns whether a name stands for the loopback address (RFC 6761 §6.3), and so for no other host.

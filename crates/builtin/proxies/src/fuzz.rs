@@ -10,9 +10,10 @@ use portolan_proto::Name;
 use crate::caddy::CaddyFile;
 use crate::environment::EnvVariables;
 use crate::includes::IncludeListing;
-use crate::layout::Layout;
+use crate::layout::{Evidence, Layout};
 use crate::nginx::NginxFile;
-use crate::site::{Proxy, count_lines};
+use crate::site::Proxy;
+use crate::syntax_error::count_lines;
 use crate::tree::{ConfigFile, ConfigRoot, ConfigTree};
 
 /// The files of a configuration. The input is divided between them at its first NUL.
@@ -67,6 +68,8 @@ fn tree_of(proxy: Proxy, input: &[u8]) -> ConfigTree {
         proxy,
         home: "/proxy".into(),
         entries: vec!["main".to_owned()],
+        evidence: Evidence::Name,
+        is_single_file: false,
     };
     ConfigTree {
         roots: vec![ConfigRoot {

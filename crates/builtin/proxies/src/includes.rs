@@ -258,8 +258,15 @@ impl<'a> IncludeLister<'a> {
         };
         let (start, rest) = self.locate(&target).ok_or(PathFailure::Outside)?;
         let mut reached = (start, metadata);
-        for part in &rest {
-            reached = self.enter(&reached.0, part, links)?;
+        for part in rest.parent().into_iter().flatten() {
+            reached = match self.enter(&reached.0, part, links) {
+                // A link outlasts the file of a deleted site, but hardly its directory.
+                Err(PathFailure::Absent) => return Err(PathFailure::Outside),
+                entered => entered?,
+            };
+        }
+        if let Some(name) = rest.file_name() {
+            reached = self.enter(&reached.0, name, links)?;
         }
         Ok(reached)
     }

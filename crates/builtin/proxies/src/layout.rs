@@ -19,6 +19,19 @@ pub(crate) struct Layout {
     pub(crate) home: PathBuf,
     /// The files that no other includes, as patterns in `home`. Traefik has none, and reads the whole path.
     pub(crate) entries: Vec<String>,
+    pub(crate) evidence: Evidence,
+    /// Whether the configured path is a file. A container then may not have the rest of its directory.
+    pub(crate) is_single_file: bool,
+}
+
+/// The sign by which a layout was recognized, the weakest first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Evidence {
+    /// There is none. The files of Traefik can be at any depth, so it is the last guess.
+    None,
+    Extension,
+    /// The name of a file or directory, or the configuration.
+    Name,
 }
 
 /// A file or directory by which a layout is recognized.
@@ -107,6 +120,8 @@ impl Layout {
             proxy,
             home: home.components().collect(),
             entries: entries.iter().map(|entry| (*entry).to_owned()).collect(),
+            evidence: Evidence::Name,
+            is_single_file: false,
         }
     }
 
@@ -119,7 +134,10 @@ impl Layout {
             None if has_nginx_sites(home) => Proxy::Nginx,
             None => proxy_of_extension(path)?,
         };
-        Some(Self::new(proxy, home, &[&glob::Pattern::escape(name)]))
+        Some(Self {
+            is_single_file: true,
+            ..Self::new(proxy, home, &[&glob::Pattern::escape(name)])
+        })
     }
 
     fn by_marker(path: &Path, chosen: Option<Proxy>) -> io::Result<Option<Self>> {
@@ -141,12 +159,15 @@ impl Layout {
         let found = EXTENSIONS
             .into_iter()
             .find(|(extension, _)| present.contains(*extension));
-        Ok(match (chosen, found) {
-            (_, Some((extension, proxy))) => {
-                Self::new(chosen.unwrap_or(proxy), path, &[&format!("*.{extension}")])
-            }
-            // The files of Traefik can be at any depth, so it is the last guess.
-            (_, None) => Self::new(chosen.unwrap_or(Proxy::Traefik), path, &[]),
+        Ok(match found {
+            Some((extension, proxy)) => Self {
+                evidence: Evidence::Extension,
+                ..Self::new(chosen.unwrap_or(proxy), path, &[&format!("*.{extension}")])
+            },
+            None => Self {
+                evidence: Evidence::None,
+                ..Self::new(chosen.unwrap_or(Proxy::Traefik), path, &[])
+            },
         })
     }
 }

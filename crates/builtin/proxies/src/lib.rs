@@ -5,8 +5,8 @@
 //! (list the files)     (parses)   (find the sites)          (holds names)
 //! ```
 //!
-//! Only `layout`, `includes` and `reader` use the disk. The modules of the formats work on the parsed files in a
-//! `tree::ConfigTree`, and tell the reader which includes to list next.
+//! The search for sites does not use the disk. It works on the parsed files in a `tree::ConfigTree`, and
+//! tells the reader which includes to list next.
 
 #![forbid(unsafe_code)]
 
@@ -28,6 +28,7 @@ mod report;
 mod site;
 mod site_table;
 mod source;
+mod syntax_error;
 mod task;
 pub mod traefik;
 mod tree;

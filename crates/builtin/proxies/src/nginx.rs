@@ -10,8 +10,8 @@ use portolan_table::SitePort;
 pub(crate) use self::syntax::NginxFile;
 use self::syntax::Statement;
 use crate::MAX_DEPTH;
-use crate::environment::EnvVariables;
-use crate::findings::{Findings, OmissionCause, is_variable_character};
+use crate::environment::{EnvVariables, is_variable_character};
+use crate::findings::{Findings, OmissionCause};
 use crate::includes::IncludeFault;
 use crate::layout::Layout;
 use crate::site::{HTTP, Place, link_order};
@@ -31,7 +31,8 @@ struct NginxWalk<'w, 't> {
 #[derive(Default)]
 struct ServerBlock<'t> {
     names: Vec<(&'t str, Place)>,
-    port: Option<SitePort>,
+    /// The port of each `listen`, or `None` for one that a browser cannot use.
+    ports: Vec<Option<SitePort>>,
     /// Its includes that lead out of the configured paths.
     outside_includes: Vec<Place>,
 }
@@ -42,7 +43,7 @@ const MAX_STEPS: usize = 1_000_000;
 
 /// The starts of the paths that certbot and NPMplus include into each site. They have no names, so it is no
 /// fault that they are outside of the configured paths.
-const WITHOUT_SITES: [&str; 2] = ["/etc/letsencrypt/", "/data/custom_nginx/server_"];
+const IGNORED_INCLUDE_PREFIXES: [&str; 2] = ["/etc/letsencrypt/", "/data/custom_nginx/server_"];
 
 /// Adds the sites of a configuration to `findings`.
 pub(crate) fn find_sites<'t>(
@@ -65,7 +66,10 @@ pub(crate) fn find_sites<'t>(
 impl<'t> NginxWalk<'_, 't> {
     /// Reads the files that match `pattern`, as part of `server` or else of `http`.
     fn include(&mut self, pattern: &str, place: &Place, mut server: Option<&mut ServerBlock<'t>>) {
-        if WITHOUT_SITES.iter().any(|known| pattern.starts_with(known)) {
+        if IGNORED_INCLUDE_PREFIXES
+            .iter()
+            .any(|known| pattern.starts_with(known))
+        {
             return;
         }
         let listing = self.findings.include(self.layout.pattern(pattern));
@@ -79,7 +83,8 @@ impl<'t> NginxWalk<'_, 't> {
         }
         for path in &listing.files {
             if self.steps_left == 0 || self.open_files.len() == MAX_DEPTH {
-                return self.findings.omit(OmissionCause::TooComplex, place.clone());
+                self.findings.omit(OmissionCause::TooComplex, place.clone());
+                return;
             }
             self.steps_left -= 1;
             if self.open_files.contains(&path) {
@@ -112,11 +117,7 @@ impl<'t> NginxWalk<'_, 't> {
                 (Statement::ServerName { name, line }, Some(server)) => {
                     server.names.push((name, Place::new(path, *line)));
                 }
-                (Statement::Listen(port), Some(server)) => {
-                    if link_order(Some(*port)) < link_order(server.port) {
-                        server.port = Some(*port);
-                    }
-                }
+                (Statement::Listen(port), Some(server)) => server.ports.push(*port),
                 (Statement::Server(_), Some(_))
                 | (Statement::ServerName { .. } | Statement::Listen(_), None) => {}
             }
@@ -132,12 +133,16 @@ impl<'t> NginxWalk<'_, 't> {
             };
             self.findings.omit(cause, place);
         }
+        let best_port = server
+            .ports
+            .into_iter()
+            .min_by_key(|port| link_order(*port));
+        let port = best_port.unwrap_or(Some(HTTP));
         for (name, place) in server.names {
             match hosts_of(name, self.tree) {
                 Ok(hosts) => {
                     for host in hosts {
-                        let port = server.port.unwrap_or(HTTP);
-                        self.findings.add_host(&host, place.clone(), Some(port));
+                        self.findings.add_host(&host, place.clone(), port);
                     }
                 }
                 Err(cause) => self.findings.omit(cause, place),

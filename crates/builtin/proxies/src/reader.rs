@@ -14,6 +14,7 @@ use portolan_file_watch::{
     FileMonitor, FileMonitorConfig, FileScanResult, FileTaskError, blocking,
 };
 use portolan_proto::Name;
+use rustix::process::{Uid, geteuid};
 use tracing::debug;
 
 use crate::MAX_DEPTH;
@@ -23,7 +24,8 @@ use crate::includes::{IncludeLister, allowed_directories};
 use crate::layout::Layout;
 use crate::nginx::NginxFile;
 use crate::report::SiteProblemReporter;
-use crate::site::{Proxy, SyntaxError};
+use crate::site::Proxy;
+use crate::syntax_error::SyntaxError;
 use crate::traefik::{
     self, ParsedTraefikRouters, TraefikFileError, TraefikGauges, TraefikMetrics,
     TraefikProblemReporter,
@@ -61,19 +63,21 @@ pub(crate) struct ProxyReader {
     /// Whether the tree has changed since the last search.
     is_search_due: bool,
     is_first_scan: bool,
+    /// The user as which the files were last read.
+    user: Uid,
     /// The files that cannot be parsed.
     broken: BTreeSet<Arc<str>>,
     /// The number of skipped routers in each file of Traefik.
     bad_routers: BTreeMap<Arc<str>, usize>,
-    report: SiteProblemReporter,
-    traefik_report: TraefikProblemReporter,
+    reporter: SiteProblemReporter,
+    traefik_reporter: TraefikProblemReporter,
     metrics: Option<(TraefikMetrics, TraefikGauges)>,
 }
 
 /// The new content of a file.
 enum ParsedFile {
-    /// A file of nginx or Caddy. If it has a mistake, this is the part before that.
-    Included(ConfigFile, Option<SyntaxError>),
+    /// If the file has a mistake, this is the part before that.
+    NginxOrCaddy(ConfigFile, Option<SyntaxError>),
     /// A file of Traefik, with the index of its root.
     Traefik(usize, Result<ParsedTraefikRouters, TraefikFileError>),
 }
@@ -83,9 +87,18 @@ enum ParsedFile {
 struct RootListings {
     roots: Vec<ConfigRoot>,
     listings: Vec<PathListing>,
-    /// The proxy of each file, and the index of the first root that has it.
-    owners: BTreeMap<Arc<str>, (Proxy, usize)>,
+    owners: BTreeMap<Arc<str>, FileOwner>,
 }
+
+/// The first root that has a file.
+#[derive(Clone, Copy)]
+struct FileOwner {
+    proxy: Proxy,
+    root_index: usize,
+}
+
+/// The maximum number of rounds in one scan. The next scan goes on with any includes that are left.
+const MAX_SCAN_ROUNDS: usize = MAX_DEPTH + 1;
 
 impl ProxyReader {
     pub(crate) fn new(settings: ReaderSettings) -> Self {
@@ -121,10 +134,11 @@ impl ProxyReader {
             tree: Arc::new(tree),
             is_search_due: true,
             is_first_scan: true,
+            user: geteuid(),
             broken: BTreeSet::new(),
             bad_routers: BTreeMap::new(),
-            report: SiteProblemReporter::new(plugin, settings.expects_sites),
-            traefik_report: TraefikProblemReporter::new(plugin, settings.variable_remedy),
+            reporter: SiteProblemReporter::new(plugin, settings.expects_sites),
+            traefik_reporter: TraefikProblemReporter::new(plugin, settings.variable_remedy),
             metrics: settings.metrics.map(|metrics| {
                 let gauges = metrics.share();
                 (metrics, gauges)
@@ -138,8 +152,13 @@ impl ProxyReader {
             Arc::make_mut(&mut self.tree).variables = self.environment.variables();
             self.monitor.forget();
         }
+        // A file that only root can read would otherwise fail at its next change, and work after each restart.
+        let user = geteuid();
+        if std::mem::replace(&mut self.user, user) != user {
+            self.monitor.forget();
+        }
         let mut latest = None;
-        for _ in 0..=MAX_DEPTH {
+        for _ in 0..MAX_SCAN_ROUNDS {
             self.read_files().await?;
             if !std::mem::take(&mut self.is_search_due) {
                 break;
@@ -154,15 +173,19 @@ impl ProxyReader {
         self.is_first_scan = false;
 
         if let Some(search) = &latest {
-            self.report.searched(&self.tree, search);
+            self.reporter.report_omissions(&self.tree, search);
             if let Some((metrics, gauges)) = &self.metrics {
                 metrics.reloads.inc();
                 gauges.set(search.name_count, self.bad_routers.values().sum());
             }
         }
-        let has_bad_files =
-            !self.broken.is_empty() || self.bad_routers.values().any(|count| *count > 0);
-        self.report.paths(&self.monitor, &self.tree, has_bad_files);
+        let with_bad_routers = self.bad_routers.iter().filter(|(_, count)| **count > 0);
+        let bad_files: Vec<_> = with_bad_routers
+            .map(|(path, _)| path)
+            .chain(&self.broken)
+            .collect();
+        self.reporter
+            .report_paths(&self.monitor, &self.tree, &bad_files);
         Ok(latest)
     }
 
@@ -242,8 +265,8 @@ impl ProxyReader {
         }
         for path in scan.withdrawn {
             debug!(plugin, file = %path, "proxy's file is gone");
-            self.report.parsed(&path);
-            self.traefik_report.removed(&path);
+            self.reporter.clear_broken(&path);
+            self.traefik_reporter.removed(&path);
             self.broken.remove(&path);
             self.bad_routers.remove(&path);
             Arc::make_mut(&mut self.tree).files.remove(&path);
@@ -258,27 +281,28 @@ impl ProxyReader {
     fn store_file(&mut self, path: &Arc<str>, parsed: ParsedFile) -> bool {
         let old = self.tree.files.get(path);
         let (content, is_intact) = match parsed {
-            ParsedFile::Included(content, None) => {
-                self.report.parsed(path);
+            ParsedFile::NginxOrCaddy(content, None) => {
+                self.reporter.clear_broken(path);
                 (content, true)
             }
-            ParsedFile::Included(content, Some(error)) => {
-                self.report.broken(path, error, old.is_some());
+            ParsedFile::NginxOrCaddy(content, Some(error)) => {
+                self.reporter.report_broken(path, error, old.is_some());
                 if old.is_some() {
                     return false;
                 }
                 // The proxy may still run with an earlier version, which probably starts alike.
                 (content, false)
             }
-            ParsedFile::Traefik(root, Ok(routers)) => {
-                self.traefik_report.parsed(path, &routers);
+            ParsedFile::Traefik(root_index, Ok(routers)) => {
+                self.traefik_reporter.parsed(path, &routers);
                 self.bad_routers.insert(Arc::clone(path), routers.bad_count);
-                (ConfigFile::Traefik(root, routers.names), true)
+                let names = routers.names;
+                (ConfigFile::Traefik { root_index, names }, true)
             }
             ParsedFile::Traefik(_, Err(error)) => {
                 let has_names =
-                    matches!(old, Some(ConfigFile::Traefik(_, names)) if !names.is_empty());
-                self.traefik_report.broken(path, &error, has_names);
+                    matches!(old, Some(ConfigFile::Traefik { names, .. }) if !names.is_empty());
+                self.traefik_reporter.broken(path, &error, has_names);
                 return false;
             }
         };
@@ -291,22 +315,19 @@ impl ProxyReader {
 }
 
 impl ParsedFile {
-    fn parse(
-        (proxy, root): (Proxy, usize),
-        path: &str,
-        text: &[u8],
-        variables: &EnvVariables,
-    ) -> Self {
-        match proxy {
+    fn parse(owner: FileOwner, path: &str, text: &[u8], variables: &EnvVariables) -> Self {
+        match owner.proxy {
             Proxy::Nginx => {
                 let (file, error) = NginxFile::parse(text);
-                Self::Included(ConfigFile::Nginx(file), error)
+                Self::NginxOrCaddy(ConfigFile::Nginx(file), error)
             }
             Proxy::Caddy => {
                 let (file, error) = CaddyFile::parse(text, variables);
-                Self::Included(ConfigFile::Caddy(file), error)
+                Self::NginxOrCaddy(ConfigFile::Caddy(file), error)
             }
-            Proxy::Traefik => Self::Traefik(root, traefik::parse(path, text, variables)),
+            Proxy::Traefik => {
+                Self::Traefik(owner.root_index, traefik::parse(path, text, variables))
+            }
         }
     }
 }
@@ -321,7 +342,7 @@ impl RootListings {
             let mut root = root.clone();
             let listing = match Layout::detect(Path::new(&*root.path), proxy) {
                 Ok(layout) => {
-                    root.layout = layout;
+                    root.update_layout(layout);
                     list_root(&mut root, &allowed, &target.selection)
                 }
                 Err(error) if is_absent(&error) => PathListing::Missing,
@@ -330,7 +351,10 @@ impl RootListings {
             if let (Some(layout), PathListing::Files { found, .. }) = (&root.layout, &listing) {
                 for file in found {
                     let path = Arc::clone(&file.path);
-                    result.owners.entry(path).or_insert((layout.proxy, index));
+                    result.owners.entry(path).or_insert(FileOwner {
+                        proxy: layout.proxy,
+                        root_index: index,
+                    });
                 }
             }
             result.roots.push(root);

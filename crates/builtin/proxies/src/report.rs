@@ -7,11 +7,14 @@ use std::sync::Arc;
 use portolan_file_watch::problems::{DOUBTFUL_FILE, FILE_TOO_LARGE, FILE_UNREADABLE};
 use portolan_file_watch::{FileMonitor, PathError, PathErrorKind, problems};
 use portolan_problems::{Problem, ProblemKind, ProblemReporter};
+use portolan_text::shell_word;
 
 use crate::findings::{Omission, OmissionCause};
 use crate::includes::IncludeFault;
+use crate::layout::{Evidence, Layout};
 use crate::problems::{BAD_PROXY_FILE, NO_PROXY_SITES, SKIPPED_PROXY_NAMES};
-use crate::site::{Place, Proxy, SyntaxError};
+use crate::site::{Place, Proxy};
+use crate::syntax_error::SyntaxError;
 use crate::tree::{ConfigRoot, ConfigTree, SiteSearch};
 use crate::{MAX_DEPTH, MAX_NAMES};
 
@@ -42,7 +45,7 @@ impl SiteProblemReporter {
     }
 
     /// Reports a file that cannot be parsed.
-    pub(crate) fn broken(&self, path: &str, error: SyntaxError, has_old_content: bool) {
+    pub(crate) fn report_broken(&self, path: &str, error: SyntaxError, has_old_content: bool) {
         let title = format!("{path}:{} has a mistake: {}.", error.line, error.kind);
         let detail = if has_old_content {
             "The names that were read from the file earlier are still served."
@@ -56,13 +59,13 @@ impl SiteProblemReporter {
         self.reporter.raise(problem);
     }
 
-    /// Clears the problem of a file that is no longer broken.
-    pub(crate) fn parsed(&self, path: &str) {
+    /// Clears the problem of a file that is intact or gone.
+    pub(crate) fn clear_broken(&self, path: &str) {
         self.reporter.clear(BAD_PROXY_FILE, path);
     }
 
     /// Reports the omissions of a search, with one problem for each cause.
-    pub(crate) fn searched(&mut self, tree: &ConfigTree, search: &SiteSearch) {
+    pub(crate) fn report_omissions(&mut self, tree: &ConfigTree, search: &SiteSearch) {
         let mut places = BTreeMap::<_, Vec<_>>::new();
         for Omission { cause, place } in &search.omissions {
             places.entry(cause).or_default().push(place);
@@ -78,44 +81,51 @@ impl SiteProblemReporter {
             self.reporter.replace(kind, of_kind.cloned());
         }
 
-        let is_explained = problems.iter().any(|problem| problem.kind != DOUBTFUL_FILE);
+        let is_empty = |root: &&ConfigRoot| {
+            let has_site = search.sites.iter().any(|site| site.root == root.path);
+            let is_explained = search.omissions.iter().any(|Omission { cause, place }| {
+                root.contains(&place.file) && describe(cause, place).0 != DOUBTFUL_FILE
+            });
+            !has_site && !is_explained
+        };
         self.empty_roots = tree
             .roots
             .iter()
+            .filter(is_empty)
             .map(|root| Arc::clone(&root.path))
-            .filter(|path| !is_explained && search.sites.iter().all(|site| site.root != *path))
             .collect();
     }
 
     /// Reports the paths that cannot be read, and those without a site unless another problem says why.
-    pub(crate) fn paths(&self, monitor: &FileMonitor, tree: &ConfigTree, has_bad_files: bool) {
+    /// `bad_files` are the files that have such a problem.
+    pub(crate) fn report_paths(
+        &self,
+        monitor: &FileMonitor,
+        tree: &ConfigTree,
+        bad_files: &[&Arc<str>],
+    ) {
         if !self.expects_sites {
-            return monitor.report(|_| true);
+            monitor.report(|_| true);
+            return;
         }
         monitor.report(|error| error.kind != PathErrorKind::Empty && !is_forbidden(error));
-
-        // One command gives access to all files, so one problem stands for them.
         let mut errors = monitor.errors();
+        errors.retain(|error| error.kind != PathErrorKind::Empty);
         let forbidden = errors
             .iter()
-            .find(|error| is_forbidden(error))
-            .map(|error| {
-                let root = tree
-                    .roots
-                    .iter()
-                    .map(|root| &root.path)
-                    .find(|root| error.path.starts_with(&***root));
-                permission_problem(monitor, error, root.unwrap_or(&error.path))
-                    .with_plugin(self.plugin)
-            });
+            .filter(|error| is_forbidden(error))
+            .take(MAX_LISTED_PLACES)
+            .map(|error| permission_problem(monitor, error).with_plugin(self.plugin));
         self.reporter.replace(FILE_UNREADABLE, forbidden);
 
-        errors.retain(|error| error.kind != PathErrorKind::Empty);
-        let is_explained = !errors.is_empty() || has_bad_files;
+        let has_other_problem = |root: &ConfigRoot| {
+            errors.iter().any(|error| root.contains(&error.path))
+                || bad_files.iter().any(|file| root.contains(file))
+        };
         let without_sites = tree
             .roots
             .iter()
-            .filter(|root| !is_explained && self.empty_roots.contains(&root.path))
+            .filter(|root| self.empty_roots.contains(&root.path) && !has_other_problem(root))
             .map(|root| no_sites_problem(root, tree).with_plugin(self.plugin));
         self.reporter.replace(NO_PROXY_SITES, without_sites);
     }
@@ -128,42 +138,41 @@ fn is_forbidden(error: &PathError) -> bool {
     )
 }
 
-fn permission_problem(monitor: &FileMonitor, error: &PathError, root: &str) -> Problem {
+/// Describes a path that the server may not read. The command is not recursive, because of the keys beside it.
+fn permission_problem(monitor: &FileMonitor, error: &PathError) -> Problem {
     let user = rustix::process::geteuid().as_raw();
+    let path = shell_word(&error.path);
     let title = problems::cause(&monitor.target(), error);
+    let remedy = format!(
+        "Let user {user} read it, and enter the directories above it. With the package acl, run this on the host: \
+         sudo setfacl -m u:{user}:rX {path}"
+    );
     Problem::new(FILE_UNREADABLE, &*error.path, title)
         .with_detail("New and changed sites in there are not served.")
-        .with_remedy(format!(
-            "Let user {user} read the files. On the host, run: sudo setfacl -R -m u:{user}:rX,d:u:{user}:rX {root}"
-        ))
+        .with_remedy(remedy)
 }
 
 fn no_sites_problem(root: &ConfigRoot, tree: &ConfigTree) -> Problem {
     let path = &*root.path;
-    let layout = root.layout.as_ref();
-    // Traefik is also the guess for a directory that has nothing that is known.
-    let recognized = layout.filter(|layout| {
-        layout.proxy != Proxy::Traefik || tree.files.keys().any(|file| file.starts_with(path))
-    });
-    let Some(layout) = recognized else {
-        return Problem::new(
-            NO_PROXY_SITES,
-            path,
-            format!("{path} has no files of a known proxy."),
-        )
-        .with_remedy(
-            "Set PROXY_FILES to the directory of the Caddyfile, of nginx.conf or of Traefik's \
-                 dynamic configuration. For Nginx Proxy Manager, that is data/nginx.",
+    let is_recognized = |layout: &&Layout| {
+        layout.evidence > Evidence::None || tree.files.keys().any(|file| root.contains(file))
+    };
+    let Some(layout) = root.layout.as_ref().filter(is_recognized) else {
+        let title = format!("{path} has no files of nginx, Caddy or Traefik.");
+        return Problem::new(NO_PROXY_SITES, path, title).with_remedy(
+            "Change the path in PROXY_FILES or proxy-names to the directory of the Caddyfile, of \
+             nginx.conf or of Traefik's dynamic configuration. For Nginx Proxy Manager, that is \
+             data/nginx.",
         );
     };
     let proxy = layout.proxy;
     let remedy = match proxy {
         Proxy::Nginx | Proxy::Caddy => {
-            "Add a site with a host name to the proxy. If it has some, set PROXY_FILES to the \
-             directory that contains all their files."
+            "Add a site with a host name to the proxy. If it has some, change the path in \
+             PROXY_FILES or proxy-names to the directory that contains all their files."
         }
         Proxy::Traefik => {
-            "Add a router with a Host rule, or correct PROXY_FILES. For rules in the labels of \
+            "Add a router with a Host rule, or correct the path. For rules in the labels of \
              containers, set NAMES_OF=traefik instead."
         }
     };
@@ -172,7 +181,7 @@ fn no_sites_problem(root: &ConfigRoot, tree: &ConfigTree) -> Problem {
         .with_remedy(remedy)
 }
 
-/// Describes the places that have one cause. The first one is the subject.
+/// Describes the places that have one cause.
 fn omission_problem(cause: &OmissionCause, places: &[&Place]) -> Option<Problem> {
     let (first, others) = places.split_first()?;
     let (kind, title, remedy) = describe(cause, first);
@@ -184,10 +193,8 @@ fn omission_problem(cause: &OmissionCause, places: &[&Place]) -> Option<Problem>
     if others.len() > listed.len() {
         listed.push(format!("and {} more", others.len() - listed.len()));
     }
-    let subject = match cause {
-        OmissionCause::Variable(name) => name.clone(),
-        _ => first.to_string(),
-    };
+    // One line can have several causes.
+    let subject = format!("{first} ({})", cause.summary());
     let problem = Problem::new(kind, subject, title).with_remedy(remedy);
     if listed.is_empty() {
         return Some(problem);
@@ -198,25 +205,27 @@ fn omission_problem(cause: &OmissionCause, places: &[&Place]) -> Option<Problem>
 /// Returns the kind, the title and the remedy of the problem at `place`.
 fn describe(cause: &OmissionCause, place: &Place) -> (ProblemKind, String, String) {
     const ADD_RECORD: &str = "If a name is missing, add it with 'portolan record set'.";
-    const WIDEN_PATH: &str = "If it has sites, set PROXY_FILES to a directory that contains it.";
+    const WIDEN_PATH: &str = "If it has sites, change the path in PROXY_FILES or proxy-names to a directory \
+ that also contains it.";
     let name = |why: &str| format!("The name at {place} is skipped, because {why}.");
     let include = |why: &str| format!("The include at {place} is not followed, because {why}.");
-    let outside = include("it or a link leads out of the given paths");
+    let outside = include("it leads out of the directories that Portolan reads");
     let (kind, title, remedy) = match cause {
         OmissionCause::Variable(variable) => {
             let title = name(&format!("it needs the variable {variable}"));
-            let remedy =
-                format!("Give Portolan the proxy's value, as in PROXY_ENV={variable}=VALUE.");
+            let remedy = format!(
+                "Set PROXY_ENV to {variable}= and the value that the proxy has. With Compose, put that into .env, and run docker compose up -d."
+            );
             return (SKIPPED_PROXY_NAMES, title, remedy);
         }
         OmissionCause::NoDomain => (
             SKIPPED_PROXY_NAMES,
-            name("it ends in '.*'"),
+            name("it ends in '.*' and no domain is set"),
             "Set PROXY_DOMAIN to your domain, as in PROXY_DOMAIN=example.org.",
         ),
         OmissionCause::Placeholder => (
             SKIPPED_PROXY_NAMES,
-            name("only the proxy knows its placeholder"),
+            name("it has a placeholder that only the proxy can fill in"),
             ADD_RECORD,
         ),
         OmissionCause::InvalidName(error) => (
@@ -239,7 +248,7 @@ fn describe(cause: &OmissionCause, place: &Place) -> (ProblemKind, String, Strin
         OmissionCause::Include(IncludeFault::NoFile) => (
             SKIPPED_PROXY_NAMES,
             include("there is no such file or snippet"),
-            "Correct the line, or set PROXY_FILES to the directory that has the file.",
+            "Correct the line, or give Portolan the directory that has the file.",
         ),
         OmissionCause::Include(IncludeFault::NoDirectory) => (
             DOUBTFUL_FILE,
@@ -253,7 +262,8 @@ fn describe(cause: &OmissionCause, place: &Place) -> (ProblemKind, String, Strin
         ),
         OmissionCause::TooComplex => {
             let title = format!("Reading stops at {place}, because the includes grow too large.");
-            let remedy = format!("Nest at most {MAX_DEPTH} includes, and repeat them less often.");
+            let remedy =
+                format!("Nest fewer than {MAX_DEPTH} includes, and repeat them less often.");
             return (FILE_TOO_LARGE, title, remedy);
         }
         OmissionCause::TooManyNames => (

@@ -33,30 +33,6 @@ pub(crate) struct Place {
     pub(crate) line: Option<u32>,
 }
 
-/// A mistake that ends the reading of a file. It quotes nothing, because the file may have secrets.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct SyntaxError {
-    pub(crate) line: u32,
-    pub(crate) kind: SyntaxErrorKind,
-}
-
-/// The kinds of mistake in the files of nginx and Caddy.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum SyntaxErrorKind {
-    #[error("this '{{' is never closed")]
-    UnclosedBlock,
-    #[error("this '}}' closes no block")]
-    ExtraBrace,
-    #[error("this quote or heredoc is never closed")]
-    UnclosedQuote,
-    #[error("this directive does not end with ';'")]
-    MissingSemicolon,
-    #[error("blocks are nested more than {} deep", crate::MAX_DEPTH)]
-    TooDeep,
-    #[error("the file has too many words, so split it")]
-    TooManyWords,
-}
-
 /// The usual port for HTTP.
 pub(crate) const HTTP: SitePort = SitePort {
     number: 80,
@@ -85,12 +61,6 @@ impl Place {
             file: Arc::clone(file),
             line: Some(line),
         }
-    }
-}
-
-impl SyntaxErrorKind {
-    pub(crate) fn at(self, line: u32) -> SyntaxError {
-        SyntaxError { line, kind: self }
     }
 }
 
@@ -123,10 +93,4 @@ pub(crate) fn link_order(port: Option<SitePort>) -> u8 {
         Some(_) => 3,
         None => 4,
     }
-}
-
-/// Returns the number of line feeds in `text`.
-pub(crate) fn count_lines(text: &[u8]) -> u32 {
-    let count = memchr::memchr_iter(b'\n', text).count();
-    count.try_into().unwrap_or(u32::MAX)
 }

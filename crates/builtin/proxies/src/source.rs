@@ -1,5 +1,6 @@
 //! `proxy-names` as a source of names.
 
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -53,13 +54,15 @@ const DEFAULT_TTL: u32 = 60;
 const MAX_FILE_SIZE: u64 = 4 << 20;
 
 /// The files that are often beside those of Traefik, and may have secrets.
-const COMPOSE_FILES: [&str; 6] = [
+const COMPOSE_FILES: [&str; 8] = [
     "compose.yml",
     "compose.yaml",
     "compose.override.yml",
+    "compose.override.yaml",
     "docker-compose.yml",
     "docker-compose.yaml",
     "docker-compose.override.yml",
+    "docker-compose.override.yaml",
 ];
 
 impl NameSource for ProxyNames {
@@ -184,7 +187,7 @@ impl ProxyNames {
             proxy: self.proxy,
             env_files: path_texts(&self.env_files),
             variables: self.variables.clone(),
-            variable_remedy: "Give Portolan the proxy's value, as in PROXY_ENV=NAME=VALUE.",
+            variable_remedy: "Add the variable to PROXY_ENV, with = and the value that the proxy has.",
             domains: self.domains.clone(),
             serves_localhost: false,
             expects_sites: true,
@@ -197,7 +200,11 @@ impl SourceInspector for ProxyInspector {
     fn groups(&self) -> Vec<GroupStatus> {
         let broken = self.task.broken.borrow();
         let status = |path: &String| {
-            let is_broken = broken.iter().any(|file| file.starts_with(path));
+            let absolute = std::path::absolute(path).unwrap_or_else(|_| path.into());
+            let is_broken = broken
+                .iter()
+                .map(|file| Path::new(&**file))
+                .any(|file| file.starts_with(path) || file.starts_with(&absolute));
             let problem = is_broken.then(|| "has a file that cannot be parsed".to_owned());
             GroupStatus::new(&PROXY_PATH, path.as_str().into(), problem)
         };

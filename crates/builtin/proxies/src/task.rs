@@ -1,10 +1,9 @@
 //! The task of one directive, which sends the names in its files to the record table.
 
 use std::collections::BTreeSet;
-use std::future::pending;
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use portolan_file_watch::{FileTaskError, problems};
 use portolan_proto::Name;
@@ -95,7 +94,7 @@ impl ProxyTask {
             }
             changed = tokio::select! {
                 () = self.reader.wait_for_change() => BTreeSet::new(),
-                () = wait_until(self.table.next_expiry()) => BTreeSet::new(),
+                () = clock::sleep_until(self.table.next_expiry()) => BTreeSet::new(),
                 Ok(()) = self.addresses.changed() => self.table.keys().cloned().collect(),
             };
         }
@@ -176,12 +175,5 @@ impl ProxyTask {
             rdata: address.into(),
             ttl: self.ttl,
         })
-    }
-}
-
-async fn wait_until(deadline: Option<Instant>) {
-    match deadline {
-        Some(deadline) => tokio::time::sleep_until(deadline.into()).await,
-        None => pending().await,
     }
 }

@@ -4,6 +4,8 @@
 //! Only the rules are examined; the rest of the file is not validated.
 
 mod directive;
+#[cfg(test)]
+mod fixture;
 mod lines;
 mod metrics;
 mod report;

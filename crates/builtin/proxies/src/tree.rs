@@ -1,7 +1,7 @@
 //! The parsed files of a directive, and the search for their sites. Nothing here uses the disk.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use portolan_proto::Name;
@@ -9,7 +9,7 @@ use portolan_proto::Name;
 use crate::MAX_NAMES;
 use crate::caddy::{self, CaddyFile};
 use crate::environment::EnvVariables;
-use crate::findings::{Findings, Omission, OmissionCause, is_localhost};
+use crate::findings::{Findings, Omission, is_localhost};
 use crate::includes::IncludeListing;
 use crate::layout::Layout;
 use crate::nginx::{self, NginxFile};
@@ -44,8 +44,10 @@ pub(crate) struct ConfigRoot {
 pub(crate) enum ConfigFile {
     Nginx(NginxFile),
     Caddy(CaddyFile),
-    /// A file of Traefik, which needs no other, with the index of its root.
-    Traefik(usize, Vec<RoutedName>),
+    Traefik {
+        root_index: usize,
+        names: Vec<RoutedName>,
+    },
 }
 
 /// The result of searching all files.
@@ -99,7 +101,7 @@ impl ConfigTree {
     fn add_routers(&self, root: usize, findings: &mut Findings<'_>) {
         for (path, file) in &self.files {
             let names = match file {
-                ConfigFile::Traefik(own_root, names) if *own_root == root => names,
+                ConfigFile::Traefik { root_index, names } if *root_index == root => names,
                 _ => continue,
             };
             let is_served =
@@ -115,6 +117,24 @@ impl ConfigTree {
     }
 }
 
+impl ConfigRoot {
+    /// Takes a newly detected layout, unless the known one has better evidence. While its main file is being
+    /// saved, a directory would otherwise pass for that of another proxy, whose files would be opened.
+    pub(crate) fn update_layout(&mut self, detected: Option<Layout>) {
+        let evidence = |layout: &Option<Layout>| layout.as_ref().map(|layout| layout.evidence);
+        if evidence(&detected) >= evidence(&self.layout) {
+            self.layout = detected;
+        }
+    }
+
+    /// Returns whether a file or directory is part of the root.
+    pub(crate) fn contains(&self, path: &str) -> bool {
+        let path = Path::new(path);
+        let mut layout = self.layout.iter();
+        path.starts_with(&*self.path) || layout.any(|layout| path.starts_with(&layout.home))
+    }
+}
+
 impl SiteSearch {
     /// Drops the sites of the names beyond the first [`MAX_NAMES`].
     fn limit_names(&mut self) {
@@ -123,11 +143,7 @@ impl SiteSearch {
             if names.len() < MAX_NAMES {
                 names.insert(site.name.clone());
             } else if !names.contains(&site.name) {
-                let file = Arc::clone(&site.place.file);
-                self.omissions.insert(Omission {
-                    cause: OmissionCause::TooManyNames,
-                    place: Place { file, line: None },
-                });
+                self.omissions.insert(Omission::too_many_names(&site.place));
                 return false;
             }
             true

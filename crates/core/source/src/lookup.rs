@@ -43,7 +43,7 @@ pub enum LayerRole {
     /// It is searched at the place of its directive. If its server block has a cluster, the other members
     /// serve its names too, unless they have them themselves.
     Shared,
-    /// It is shared in the same way, but a name that other members share too gets their addresses as well.
+    /// Like [`Shared`](Self::Shared), but a name that several members have gets the addresses of all.
     Joined,
     /// It is searched at the place of its directive, and has the rows of that layer of all members. Only
     /// the directive that configures the cluster has one, with a [`Derived`](Self::Derived) layer.

@@ -6,8 +6,8 @@ use askama::Template;
 use portolan_admin::fields::read_or_default;
 use portolan_admin::url::link;
 use portolan_inspection::items::{AnswerCause, NamePublishExplanation, RecordState};
-use portolan_inspection::text::shell::shell_word;
 use portolan_inspection::{ExplainedQuery, QueryExplanation};
+use portolan_text::shell_word;
 use serde::Deserialize;
 
 use super::render;

@@ -36,7 +36,7 @@ struct ContainersPage<'a> {
     notes: &'a [String],
 }
 
-/// The number of containers that the page shows with a name, and again without one, and of sites.
+/// The maximum number of rows in each list: named containers, unnamed containers and sites.
 const MAX_ROWS: usize = 1_000;
 
 const NOT_AUTHORIZED: &str = "Ports and containers without a name are shown only to root, to the server's user, and with a token.";
@@ -92,8 +92,12 @@ fn page(frame: PageLayout, list: &ContainerList) -> AdminResponse {
     } else {
         "matching container"
     };
+    let mut title = count(items.len(), noun);
+    if !sites.is_empty() {
+        title = format!("{title}, {}", count(sites.len(), "site"));
+    }
     AdminResponse::Page(render(&ContainersPage {
-        frame: frame.with_title(&count(items.len(), noun)),
+        frame: frame.with_title(&title),
         hosts: named
             .chunk_by(|left, right| left.host == right.host)
             .collect(),

@@ -65,7 +65,7 @@ impl ClusterTask {
             .shared_layers
             .take_changes(Arc::clone(&shared_layers), changed);
         if !shared_changes.is_empty() {
-            self.join(shared_layers.joined_names()).await;
+            self.update_joined_names(shared_layers.joined_names()).await;
         }
         changes.extend(shared_changes);
         for LocalRecordChange { key, origin, rows } in &changes {
@@ -82,7 +82,7 @@ impl ClusterTask {
     }
 
     /// Replaces the joined names, and moves the rows of other members that now belong into another layer.
-    async fn join(&mut self, joined: JoinedNames) {
+    async fn update_joined_names(&mut self, joined: JoinedNames) {
         let before = std::mem::replace(&mut self.tables.joined, joined);
         let joined = &self.tables.joined;
         if before == *joined {

@@ -6,7 +6,7 @@
 //! `- joyride.host.name="app.example.org"`. Each family of labels has its own reader, which
 //! [`read`] calls in turn.
 
-mod caddy;
+pub(crate) mod caddy;
 mod check;
 #[cfg(any(test, fuzzing))]
 pub(crate) mod fuzz;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use crate::facts::WorkloadKind;
+use crate::naming::labels::caddy;
 use crate::snapshot::EngineSnapshot;
 use crate::verdict::Verdict;
 
@@ -26,7 +27,11 @@ impl EngineSnapshot {
         let has_label = running
             .clone()
             .flat_map(|(_, inputs)| inputs.labels.keys())
-            .any(|key| prefixes.iter().any(|prefix| key.starts_with(prefix)));
+            .any(|key| {
+                prefixes
+                    .iter()
+                    .any(|prefix| caddy::is_host_label(key, prefix))
+            });
         if has_label {
             return None;
         }

@@ -8,6 +8,7 @@ use super::address::unknown_part;
 use super::syntax::{Line, Word, replace_placeholders};
 use crate::MAX_DEPTH;
 use crate::findings::{Findings, OmissionCause};
+use crate::includes::IncludeFault;
 use crate::layout::Layout;
 use crate::site::Place;
 use crate::tree::{ConfigFile, ConfigTree};
@@ -18,9 +19,9 @@ pub(super) struct ImportExpander<'w, 't> {
     findings: &'w mut Findings<'t>,
     snippets: HashMap<String, Rc<[Line<'t>]>>,
     /// The number of blocks and imports around the current line.
-    depth: usize,
+    expansion_depth: usize,
     /// The number of blocks around it.
-    nesting: usize,
+    block_depth: usize,
     /// The cost of the walk so far, and that of the current site. A short word costs 1.
     total_cost: usize,
     site_cost: usize,
@@ -40,6 +41,9 @@ struct Import<'i, 't> {
 /// The receiver of expanded lines.
 type Output<'o, 't> = &'o mut dyn FnMut(Line<'t>);
 
+/// The maximum number of blocks and imports around a line.
+const MAX_EXPANSION_DEPTH: usize = 2 * MAX_DEPTH;
+
 /// The limit on the time of a walk. Snippets that import each other repeatedly could otherwise take
 /// exponential time.
 const MAX_TOTAL_COST: usize = 10_000_000;
@@ -56,8 +60,8 @@ impl<'w, 't> ImportExpander<'w, 't> {
             tree,
             findings,
             snippets: HashMap::new(),
-            depth: 0,
-            nesting: 0,
+            expansion_depth: 0,
+            block_depth: 0,
             total_cost: 0,
             site_cost: 0,
         }
@@ -72,10 +76,10 @@ impl<'w, 't> ImportExpander<'w, 't> {
     }
 
     fn expand(&mut self, lines: &[Line<'t>], import: &Import<'_, 't>, output: Output<'_, 't>) {
-        self.depth += 1;
+        self.expansion_depth += 1;
         for line in lines {
             self.charge(1);
-            if self.depth > 2 * MAX_DEPTH || self.is_exhausted() {
+            if self.expansion_depth > MAX_EXPANSION_DEPTH || self.is_exhausted() {
                 if let Some(word) = line.words.first() {
                     self.findings.omit(OmissionCause::TooComplex, word.place());
                 }
@@ -83,13 +87,15 @@ impl<'w, 't> ImportExpander<'w, 't> {
             }
             self.expand_line(line, import, output);
         }
-        self.depth -= 1;
+        self.expansion_depth -= 1;
     }
 
     fn expand_line(&mut self, line: &Line<'t>, import: &Import<'_, 't>, output: Output<'_, 't>) {
         let inner = line.block.as_deref().unwrap_or_default();
         if let [word] = &line.words[..] {
-            if let Some(name) = word.between("(", ")").filter(|_| self.nesting == 0) {
+            if self.block_depth == 0
+                && let Some(name) = word.between("(", ")")
+            {
                 self.charge(cost_of(inner));
                 self.snippets.insert(name.to_owned(), inner.into());
                 return;
@@ -115,14 +121,14 @@ impl<'w, 't> ImportExpander<'w, 't> {
 
         let block = line.block.as_ref().map(|inner| {
             let mut lines = Vec::new();
-            self.nesting += 1;
+            self.block_depth += 1;
             self.expand(inner, import, &mut |line| lines.push(line));
-            self.nesting -= 1;
+            self.block_depth -= 1;
             lines
         });
         let line = Line { words, block };
         // The receiver keeps only the names of a site.
-        if self.nesting == 0 && line.starts_site() {
+        if self.block_depth == 0 && line.starts_site() {
             self.site_cost = 0;
         }
         if !line.words.is_empty() || line.block.is_some() {
@@ -151,13 +157,17 @@ impl<'w, 't> ImportExpander<'w, 't> {
         output: Output<'_, 't>,
     ) {
         let listing = self.findings.include(pattern);
-        if let Some(fault) = listing.fault {
-            self.findings
-                .omit(OmissionCause::Include(fault), place.clone());
+        // A missing main file is reported as a path without sites.
+        let is_main_file = import.outer.is_none();
+        if let Some(fault) = listing.fault
+            && (fault == IncludeFault::Outside || !is_main_file)
+        {
+            self.findings.omit_import(fault, place.clone());
         }
         for path in &listing.files {
             if self.is_exhausted() {
-                return self.findings.omit(OmissionCause::TooComplex, place.clone());
+                self.findings.omit(OmissionCause::TooComplex, place.clone());
+                return;
             }
             self.total_cost += 1;
             if let Some(ConfigFile::Caddy(file)) = self.tree.files.get(path) {

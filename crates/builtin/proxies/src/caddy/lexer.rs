@@ -1,6 +1,6 @@
 //! Splits a Caddyfile into words, braces and the ends of lines.
 
-use crate::site::{SyntaxError, SyntaxErrorKind, count_lines};
+use crate::syntax_error::{SyntaxError, SyntaxErrorKind, count_lines};
 
 /// One element of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

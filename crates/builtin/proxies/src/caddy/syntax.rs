@@ -9,7 +9,8 @@ use std::sync::Arc;
 use super::lexer::{Lexer, Token};
 use crate::MAX_DEPTH;
 use crate::environment::EnvVariables;
-use crate::site::{Place, SyntaxError, SyntaxErrorKind};
+use crate::site::Place;
+use crate::syntax_error::{SyntaxError, SyntaxErrorKind};
 
 /// A Caddyfile or a file that it imports, with the known variables filled in.
 #[derive(Clone, Debug)]
@@ -38,8 +39,13 @@ struct Parser<'t> {
     /// The lines of the innermost open block.
     lines: Vec<Line<'t>>,
     words: Vec<Word<'t>>,
-    /// For each open block: the lines before it, its own words, and the number of its line.
-    outer: Vec<(Vec<Line<'t>>, Vec<Word<'t>>, u32)>,
+    outer: Vec<OpenBlock<'t>>,
+}
+
+struct OpenBlock<'t> {
+    lines_before: Vec<Line<'t>>,
+    words: Vec<Word<'t>>,
+    line: u32,
 }
 
 /// The maximum number of words and braces in a file.
@@ -111,8 +117,10 @@ impl<'t> Parser<'t> {
         let mut count = 0;
         while let Some((token, line)) = lexer.next_token()? {
             count += usize::from(token != Token::EndOfLine);
+            if count > MAX_WORDS {
+                return Err(SyntaxErrorKind::TooManyWords.at(line));
+            }
             match token {
-                _ if count > MAX_WORDS => return Err(SyntaxErrorKind::TooManyWords.at(line)),
                 Token::Word(text) => {
                     let text = text.into();
                     self.words.push(Word { text, file, line });
@@ -129,8 +137,8 @@ impl<'t> Parser<'t> {
                 }
             }
         }
-        if let Some((.., line)) = self.outer.last() {
-            return Err(SyntaxErrorKind::UnclosedBlock.at(*line));
+        if let Some(block) = self.outer.last() {
+            return Err(SyntaxErrorKind::UnclosedBlock.at(block.line));
         }
         self.end_line();
         Ok(())
@@ -153,17 +161,25 @@ impl<'t> Parser<'t> {
         {
             words = last.words;
         }
-        self.outer
-            .push((std::mem::take(&mut self.lines), words, line));
+        self.outer.push(OpenBlock {
+            lines_before: std::mem::take(&mut self.lines),
+            words,
+            line,
+        });
     }
 
     /// Closes the innermost block, and returns whether there was one.
     fn close_block(&mut self) -> bool {
         self.end_line();
-        let Some((before, words, _)) = self.outer.pop() else {
+        let Some(OpenBlock {
+            lines_before,
+            words,
+            ..
+        }) = self.outer.pop()
+        else {
             return false;
         };
-        let mut block = std::mem::replace(&mut self.lines, before);
+        let mut block = std::mem::replace(&mut self.lines, lines_before);
         block.shrink_to_fit();
         self.lines.push(Line {
             words,

@@ -3,7 +3,7 @@ use portolan_table::SitePort;
 use super::*;
 use crate::environment::EnvVariables;
 use crate::fixture::ProxyFixture;
-use crate::site::SyntaxErrorKind;
+use crate::syntax_error::SyntaxErrorKind;
 
 #[tokio::test]
 async fn an_address_gives_its_host_and_port() {

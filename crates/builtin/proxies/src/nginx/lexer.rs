@@ -1,6 +1,6 @@
 //! Splits a file of nginx into words and punctuation.
 
-use crate::site::{SyntaxError, SyntaxErrorKind, count_lines};
+use crate::syntax_error::{SyntaxError, SyntaxErrorKind, count_lines};
 
 /// One element of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,7 +30,7 @@ impl<'a> Lexer<'a> {
     pub(super) fn next_token(&mut self) -> Result<Option<(Token<'a>, u32)>, SyntaxError> {
         loop {
             let line = self.line;
-            let (token, length) = match self.rest {
+            let token = match self.rest {
                 [] => return Ok(None),
                 [b'#', ..] => {
                     self.skip_line();
@@ -40,13 +40,12 @@ impl<'a> Lexer<'a> {
                     self.advance(1);
                     continue;
                 }
-                [b';', ..] => (Token::Semicolon, 1),
-                [b'{', ..] => (Token::OpenBrace, 1),
-                [b'}', ..] => (Token::CloseBrace, 1),
-                [b'"' | b'\'', ..] => (Token::Word(self.take_quoted()?), 0),
-                _ => (Token::Word(self.take_word()), 0),
+                [b';', ..] => self.take_punctuation(Token::Semicolon),
+                [b'{', ..] => self.take_punctuation(Token::OpenBrace),
+                [b'}', ..] => self.take_punctuation(Token::CloseBrace),
+                [b'"' | b'\'', ..] => Token::Word(self.take_quoted()?),
+                _ => Token::Word(self.take_word()),
             };
-            self.advance(length);
             return Ok(Some((token, line)));
         }
     }
@@ -65,14 +64,20 @@ impl<'a> Lexer<'a> {
                         self.skip_line();
                     }
                 }
-                [b'"' | b'\'', ..] => drop(self.take_quoted()?),
+                [b'"' | b'\'', ..] => {
+                    self.take_quoted()?;
+                }
                 [b'[', ..] => {
                     if !self.skip_long_brackets() {
                         self.advance(1);
                     }
                 }
                 [octet, ..] => {
-                    depth = depth + usize::from(*octet == b'{') - usize::from(*octet == b'}');
+                    match octet {
+                        b'{' => depth += 1,
+                        b'}' => depth -= 1,
+                        _ => {}
+                    }
                     self.advance(1);
                 }
             }
@@ -93,6 +98,11 @@ impl<'a> Lexer<'a> {
         let found = memchr::memmem::find(self.rest, end.as_bytes());
         self.advance(found.map_or(self.rest.len(), |start| start + end.len()));
         true
+    }
+
+    fn take_punctuation(&mut self, token: Token<'a>) -> Token<'a> {
+        self.advance(1);
+        token
     }
 
     /// Takes a word, in which `#`, `}` and quotes are ordinary characters.

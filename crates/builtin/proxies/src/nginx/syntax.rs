@@ -3,7 +3,8 @@
 use portolan_table::SitePort;
 
 use super::lexer::{Lexer, Token};
-use crate::site::{HTTP, SyntaxError, SyntaxErrorKind};
+use crate::site::HTTP;
+use crate::syntax_error::{SyntaxError, SyntaxErrorKind};
 use crate::{MAX_DEPTH, MAX_NAMES};
 
 /// A file that may be the main one, or be included in `http` or in `server`.
@@ -26,7 +27,8 @@ pub(super) enum Statement {
         name: Box<str>,
         line: u32,
     },
-    Listen(SitePort),
+    /// A `listen` directive, with its port if a browser can use that.
+    Listen(Option<SitePort>),
 }
 
 struct Parser<'a> {
@@ -108,13 +110,13 @@ impl Parser<'_> {
     }
 
     fn add_directive(&mut self, words: &[Word<'_>]) {
-        let Some(block) = self.blocks.last_mut() else {
+        let has_names = |block: &&mut OpenBlock| block.context != Context::Other;
+        let Some(block) = self.blocks.last_mut().filter(has_names) else {
             return;
         };
         let text = |word| String::from_utf8_lossy(word).into();
         let count_before = block.statements.len();
         match words {
-            _ if block.context == Context::Other => {}
             [(b"include", line), (pattern, _)] => block.statements.push(Statement::Include {
                 pattern: text(pattern),
                 line: *line,
@@ -127,7 +129,7 @@ impl Parser<'_> {
             }
             [(b"listen", _), (address, _), options @ ..] => {
                 let port = browser_port(&text(address), options);
-                block.statements.extend(port.map(Statement::Listen));
+                block.statements.push(Statement::Listen(port));
             }
             _ => {}
         }

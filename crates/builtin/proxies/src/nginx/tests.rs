@@ -1,6 +1,7 @@
 use super::*;
 use crate::fixture::ProxyFixture;
-use crate::site::{HTTPS, SyntaxErrorKind};
+use crate::site::HTTPS;
+use crate::syntax_error::SyntaxErrorKind;
 
 #[tokio::test]
 async fn each_form_of_server_name_gives_its_names() {
@@ -15,6 +16,7 @@ async fn each_form_of_server_name_gives_its_names() {
         ("_ '' -- localhost a.localhost 192.0.2.1 [::1]", ""),
         ("a.example.org ~^b", "a Expression@a.conf:1"),
         ("wiki.*", "NoDomain@a.conf:1"),
+        ("a$", "Placeholder@a.conf:1"),
         ("$hostname", "Variable(\"hostname\")@a.conf:1"),
         ("a.${DOMAIN}", "Variable(\"DOMAIN\")@a.conf:1"),
     ] {
@@ -91,6 +93,13 @@ async fn a_site_has_its_line_and_its_best_port() {
             "{listen}"
         );
     }
+}
+
+#[tokio::test]
+async fn a_site_that_only_another_proxy_can_reach_has_no_port() {
+    let text = "server { listen 443 ssl proxy_protocol; server_name a.example.org; }";
+    let search = ProxyFixture::new(&[("a.conf", text)]).search().await;
+    assert_eq!(search.sites[0].port, None);
 }
 
 #[test]

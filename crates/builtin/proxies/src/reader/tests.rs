@@ -120,6 +120,26 @@ async fn neither_includes_nor_links_lead_out_of_the_given_paths() {
 }
 
 #[tokio::test]
+async fn a_path_that_is_too_narrow_is_reported_as_such() {
+    for (path, text, expected) in [
+        (
+            "sites-enabled/a",
+            "-> /etc/nginx/sites-available/a",
+            "Include(Outside)@sites-enabled/*",
+        ),
+        (
+            "Caddyfile",
+            "import sites/*\n",
+            "Include(Outside)@Caddyfile:1",
+        ),
+    ] {
+        let mut fixture = ProxyFixture::new(&[(path, text)]);
+        fixture.settings.paths = vec![fixture.path(path.trim_end_matches("/a"))];
+        assert_eq!(fixture.summary().await, expected);
+    }
+}
+
+#[tokio::test]
 async fn a_broken_file_keeps_its_names_while_the_others_change() {
     let fixture = ProxyFixture::new(&[("a.conf", NGINX_A)]);
     let mut reader = fixture.reader();
@@ -154,7 +174,36 @@ async fn a_path_that_is_missing_keeps_its_names_and_is_reported() {
     scan(&mut reader).await;
     fs::rename(fixture.path(""), fixture.path("../away")).unwrap();
     assert!(reader.scan().await.unwrap().is_none());
+    assert_eq!(names(&reader.tree.search().sites), ["a"]);
     assert_eq!(fixture.problems(), ["file_missing: /proxy does not exist."]);
+}
+
+#[tokio::test]
+async fn no_other_file_is_opened_while_the_main_file_is_away() {
+    let fixture = ProxyFixture::new(&[
+        ("Caddyfile", CADDY_A),
+        ("secrets.yml", NOT_READ),
+        ("b.conf", NOT_READ),
+    ]);
+    let mut reader = fixture.reader();
+    scan(&mut reader).await;
+    fs::rename(fixture.path("Caddyfile"), fixture.path("Caddyfile~")).unwrap();
+    scan(&mut reader).await;
+    assert_eq!(fixture.problems(), ["no_proxy_sites: /proxy has no site."]);
+}
+
+#[tokio::test]
+async fn a_fault_below_one_path_does_not_hide_that_another_has_no_site() {
+    let mut fixture = ProxyFixture::new(&[
+        ("Caddyfile", ":80\n"),
+        ("../proxy2/Caddyfile", "a.{$X} {\n}\n}\n"),
+    ]);
+    fixture.settings.paths.push(fixture.path("../proxy2"));
+    let mut reader = fixture.reader();
+    scan(&mut reader).await;
+    let problems = fixture.problems();
+    assert_eq!(problems.len(), 3, "{problems:?}");
+    assert_eq!(problems[1], "no_proxy_sites: /proxy has no site.");
 }
 
 #[tokio::test]
@@ -164,7 +213,7 @@ async fn a_path_without_sites_is_reported_until_it_has_one() {
     scan(&mut reader).await;
     assert_eq!(
         fixture.problems(),
-        ["no_proxy_sites: /proxy has no files of a known proxy."]
+        ["no_proxy_sites: /proxy has no files of nginx, Caddy or Traefik."]
     );
     fixture.write("Caddyfile", ":80 {\n}\n");
     scan(&mut reader).await;
@@ -177,7 +226,7 @@ async fn a_path_without_sites_is_reported_until_it_has_one() {
 #[tokio::test]
 async fn skipped_names_are_one_problem_for_each_cause_and_quote_no_text() {
     let fixture = ProxyFixture::new(&[
-        ("a.conf", "server { server_name a.*\nb.* /secret; }\n"),
+        ("a.conf", "server { server_name a.* /secret\nb.*; }\n"),
         ("b.conf", "server { server_name c.*; }\n"),
     ]);
     let mut reader = fixture.reader();
@@ -185,8 +234,8 @@ async fn skipped_names_are_one_problem_for_each_cause_and_quote_no_text() {
     assert_eq!(
         fixture.problems(),
         [
-            "skipped_proxy_names: The name at a.conf:1 is skipped, because it ends in '.*'.",
-            "skipped_proxy_names: The name at a.conf:2 is skipped, because it is not valid: a character is not allowed in a host name.",
+            "skipped_proxy_names: The name at a.conf:1 is skipped, because it ends in '.*' and no domain is set.",
+            "skipped_proxy_names: The name at a.conf:1 is skipped, because it is not valid: a character is not allowed in a host name.",
         ]
     );
 }

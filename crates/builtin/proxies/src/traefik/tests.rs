@@ -6,10 +6,9 @@ use std::time::Duration;
 use portolan_table::{LoadState, TableLayerId};
 use tokio::sync::watch;
 
+use super::fixture::{RunningTask, TraefikFixture};
 use super::*;
 use crate::environment::EnvVariables;
-use crate::fixture;
-use crate::fixture::RunningTask;
 use crate::task::ProxyTask;
 
 /// The inputs of a task that do not come from the configuration.
@@ -17,8 +16,6 @@ struct TraefikTaskInputs {
     variables: EnvVariables,
     host_ips: watch::Receiver<Vec<IpAddr>>,
 }
-
-type TraefikFixture = fixture::FilesFixture<TraefikMetrics>;
 
 #[tokio::test]
 async fn all_files_come_in_the_first_batch() {
@@ -378,10 +375,6 @@ async fn the_metrics_of_a_task_are_removed_when_it_ends() {
 }
 
 impl TraefikFixture {
-    fn new() -> Self {
-        Self::with(TraefikMetrics::register)
-    }
-
     /// Returns a configuration that polls only once a minute, so that tests depend on
     /// notifications.
     fn config(&self) -> TraefikExternals {
@@ -398,7 +391,7 @@ impl TraefikFixture {
 
     fn start_with(&self, config: TraefikExternals, inputs: TraefikTaskInputs) -> RunningTask {
         self.spawn("d", |changes, tasks| {
-            let mut settings = config.task_settings(TableLayerId(1), &self.families);
+            let mut settings = config.task_settings(TableLayerId(1), &self.metrics);
             settings.reader.variables = inputs.variables;
             ProxyTask::spawn(settings, inputs.host_ips, changes, tasks)
         })

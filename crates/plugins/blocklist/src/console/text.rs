@@ -7,7 +7,7 @@ use portolan_household::Audience;
 use portolan_household::catalog::CATALOG;
 use portolan_inspection::text::age::age;
 use portolan_inspection::text::elapsed_since;
-use portolan_inspection::text::shell::shell_word;
+use portolan_text::shell_word;
 
 use super::items::{
     BlockListItem, BlockPauseItem, BlockRuleEffect, BlockRuleItem, BlockingOverview, GroupItem,

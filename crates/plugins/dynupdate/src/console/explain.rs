@@ -4,10 +4,10 @@ use portolan_console::editor::{describe_change, domain_name};
 use portolan_inspection::active::block::format_location;
 use portolan_inspection::explain::facts::BlockingZoneName;
 use portolan_inspection::items::{AnswerCause, ExplanationStepResult, UnservedRecordReason};
-use portolan_inspection::text::shell::shell_word;
 use portolan_inspection::text::{count, display_name};
 use portolan_inspection::{ExplainContext, QueryExplanation, RecordItem, SecondaryAnswerCause};
 use portolan_proto::{Name, Rcode, Rtype};
+use portolan_text::shell_word;
 use portolan_zone::{Zone, type_name, value_text};
 
 use super::zones::{ListedDynamicZone, dynamic_zone};

@@ -227,35 +227,15 @@ fn the_process_variables_of_external_dns_docker_apply_to_a_server_that_publishes
 }
 
 #[test]
-fn an_invalid_variable_of_a_proxy_is_an_error_unless_the_property_is_written() {
-    for (name, value, message, property) in [
-        (
-            "PROXY_DOMAIN",
-            "*.example.org",
-            "is not a domain",
-            "domain example.org",
-        ),
-        (
-            "PROXY_ENV",
-            "example.org",
-            "NAME=VALUE",
-            "env DOMAIN=example.org",
-        ),
-        (
-            "PROXY_ADDRESS",
-            "nas",
-            "is not an IPv4 or IPv6 address",
-            "address 192.0.2.1",
-        ),
+fn an_invalid_variable_of_a_proxy_is_an_error_that_names_it() {
+    for (name, value, message) in [
+        ("PROXY_DOMAIN", "*.example.org", "is not a domain"),
+        ("PROXY_ENV", "example.org", "NAME=VALUE"),
+        ("PROXY_ADDRESS", "nas", "is not an IPv4 or IPv6 address"),
     ] {
         let variables = [("PROXY_FILES", "/srv/proxy"), (name, value)];
         let error = load_with(". {\nproxy-names\n}", &variables).unwrap_err();
         assert!(error.contains(name) && error.contains(message), "{error}");
-        load_with(
-            &format!(". {{\nproxy-names {{\n{property}\n}}\n}}"),
-            &variables,
-        )
-        .unwrap();
     }
 }
 

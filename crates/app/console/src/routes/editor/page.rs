@@ -5,9 +5,9 @@ use portolan_admin::error::{RequestError, UrlParameterError};
 use portolan_admin::url::link;
 use portolan_admin::{AdminRequest, AdminResponse};
 use portolan_inspection::ActiveConfigSnapshot;
-use portolan_inspection::text::shell::shell_word;
 use portolan_inspection::text::{display_name, join_abridged};
 use portolan_proto::Rtype;
+use portolan_text::shell_word;
 
 use super::form::{RecordForm, RecordFormAction};
 use super::shorthand::obvious_domain;

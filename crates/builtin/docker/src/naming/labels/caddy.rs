@@ -60,7 +60,7 @@ pub(super) fn hosts<'a>(
 }
 
 /// Returns whether the label `key` can contain hosts.
-pub(super) fn is_host_label(key: &str, prefix: &str) -> bool {
+pub(crate) fn is_host_label(key: &str, prefix: &str) -> bool {
     kind(key, prefix).is_some()
 }
 
