@@ -32,6 +32,7 @@ impl LocalSourceIds {
         &mut self,
         changed: Vec<(RecordSource, Arc<[RecordRow]>)>,
     ) -> Vec<LocalRecordChange> {
+        self.pass_on_keys(&changed);
         changed
             .into_iter()
             .filter_map(|(source, rows)| self.convert_source(source, rows))
@@ -51,6 +52,36 @@ impl LocalSourceIds {
             .map(|source| (source.clone(), Arc::default()))
             .collect();
         self.apply(withdrawn.into_iter().chain(all).collect())
+    }
+
+    /// Gives the key of each withdrawn source to a new one that differs only in its name, such as a site that has
+    /// moved to another line. Other members then get one change, and never lack the records in between.
+    fn pass_on_keys(&mut self, changed: &[(RecordSource, Arc<[RecordRow]>)]) {
+        let identity = |source: &RecordSource| {
+            let source = source
+                .local()
+                .filter(|source| !source.kind.is_workload && !source.id.is_empty())?;
+            Some((
+                source.kind,
+                Arc::clone(&source.group),
+                Arc::clone(&source.id),
+            ))
+        };
+        let mut withdrawn: BTreeMap<_, _> = changed
+            .iter()
+            .filter(|(_, rows)| rows.is_empty())
+            .filter_map(|(source, _)| Some((identity(source)?, source)))
+            .collect();
+        for (source, rows) in changed {
+            if !rows.is_empty()
+                && !self.keys.contains_key(source)
+                && let Some(former) =
+                    identity(source).and_then(|identity| withdrawn.remove(&identity))
+                && let Some(key) = self.keys.remove(former)
+            {
+                self.keys.insert(source.clone(), key);
+            }
+        }
     }
 
     /// Converts one changed record source into a replication change. Returns `None` if an unknown
@@ -83,6 +114,29 @@ mod tests {
     use portolan_table::SourceKind;
 
     use super::*;
+
+    #[test]
+    fn a_source_that_is_renamed_keeps_its_key() {
+        let at = |line: &str| {
+            RecordSource::Local(portolan_table::LocalSource {
+                kind: &SourceKind::FILE,
+                group: "/sites".into(),
+                id: "a.example.".into(),
+                name: line.into(),
+            })
+        };
+        let rows: Arc<[_]> = [RecordRow::placeholder("a.example".parse().unwrap())].into();
+        let mut ids = LocalSourceIds::default();
+        let first = ids.apply(vec![(at("1"), Arc::clone(&rows))]);
+        let moved = ids.apply(vec![(at("1"), Arc::default()), (at("2"), rows)]);
+        let [change] = &moved[..] else {
+            panic!("{moved:?}");
+        };
+        assert_eq!(
+            (change.key, change.origin.as_str()),
+            (first[0].key, "file 2")
+        );
+    }
 
     #[test]
     fn keys_are_stable_and_never_reused() {
