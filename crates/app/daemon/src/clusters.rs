@@ -91,7 +91,7 @@ pub(crate) fn add_shared_layers(
         let layers = sources.iter().flat_map(|source| source.shared_layers());
         member
             .shared_layers
-            .add_block(block.zones(), layers.collect());
+            .add_block(block.zones(), block.view.is_some(), layers.collect());
     }
 }
 

@@ -29,15 +29,23 @@ pub struct SharedLayer {
 /// The shared layers of all server blocks that have one member.
 ///
 /// The other members put these names into all of their blocks. So a name is shared only if it is not reserved
-/// for some clients here: all blocks for its closest zone must have its layer.
+/// for some clients here: all blocks that can get its queries must have its layer.
 #[derive(Clone, Debug, Default)]
 pub struct SharedLayers {
     layers: BTreeMap<TableLayerId, SharedLayer>,
     by_zone: LayersByZone,
 }
 
-/// The layers that all blocks for a zone have.
-type LayersByZone = BTreeMap<Name, BTreeSet<TableLayerId>>;
+type LayersByZone = BTreeMap<Name, ZoneLayers>;
+
+/// The server blocks for one zone.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct ZoneLayers {
+    /// The layers that all of them have.
+    common: BTreeSet<TableLayerId>,
+    /// Whether all of them have a view, so that other clients go to the blocks of the zone above.
+    has_only_views: bool,
+}
 
 /// Announces shared layers.
 #[derive(Default)]
@@ -52,14 +60,20 @@ impl SharedLayers {
     pub fn add_block<'a>(
         &mut self,
         zones: impl Iterator<Item = &'a Name>,
+        has_view: bool,
         layers: Vec<SharedLayer>,
     ) {
         let ids: BTreeSet<_> = layers.iter().map(|layer| layer.layer).collect();
         for zone in zones {
-            self.by_zone
+            let known = self
+                .by_zone
                 .entry(zone.clone())
-                .and_modify(|common| common.retain(|id| ids.contains(id)))
-                .or_insert_with(|| ids.clone());
+                .or_insert_with(|| ZoneLayers {
+                    common: ids.clone(),
+                    has_only_views: true,
+                });
+            known.common.retain(|id| ids.contains(id));
+            known.has_only_views &= has_view;
         }
         self.layers
             .extend(layers.into_iter().map(|layer| (layer.layer, layer)));
@@ -67,10 +81,12 @@ impl SharedLayers {
 
     /// Returns the names that the joined layers share now.
     pub(crate) fn joined_names(&self) -> JoinedNames {
+        // A block without the layer would lose the rows that move there.
+        let is_in_all_blocks = |id| self.by_zone.values().all(|zone| zone.common.contains(&id));
         let joined = self
             .layers
             .values()
-            .filter(|layer| layer.is_joined)
+            .filter(|layer| layer.is_joined && is_in_all_blocks(layer.layer))
             .map(|layer| {
                 let sources = self.take(layer.layer, &layer.feed.subscribe(Arc::default()));
                 let rows = sources.iter().flat_map(|(_, rows)| rows.iter());
@@ -83,18 +99,27 @@ impl SharedLayers {
         JoinedNames(joined.collect())
     }
 
+    fn is_shared(&self, name: &Name, id: TableLayerId) -> bool {
+        let mut has_block = false;
+        for zone in name.ancestors().filter_map(|zone| self.by_zone.get(&zone)) {
+            if !zone.common.contains(&id) {
+                return false;
+            }
+            if !zone.has_only_views {
+                return true;
+            }
+            has_block = true;
+        }
+        has_block
+    }
+
     /// Takes the changed sources of a layer, each with only its shared rows.
     fn take(
         &self,
         id: TableLayerId,
         subscription: &RecordFeedSubscription,
     ) -> Vec<(RecordSource, Arc<[RecordRow]>)> {
-        let is_shared = |row: &&RecordRow| {
-            row.owner
-                .ancestors()
-                .find_map(|zone| self.by_zone.get(&zone))
-                .is_some_and(|layers| layers.contains(&id))
-        };
+        let is_shared = |row: &&RecordRow| self.is_shared(&row.owner, id);
         subscription
             .take()
             .into_iter()
@@ -104,6 +129,11 @@ impl SharedLayers {
 }
 
 impl SharedLayerAnnouncer {
+    /// Returns whether these are the layers that were announced last.
+    pub(crate) fn is_current(&self, shared: &Arc<SharedLayers>) -> bool {
+        Arc::ptr_eq(shared, &self.current)
+    }
+
     /// Returns how the rows of `shared` differ from those that were announced last. `changed` is notified of
     /// further changes.
     pub(crate) fn take_changes(
@@ -112,7 +142,7 @@ impl SharedLayerAnnouncer {
         changed: &Arc<Notify>,
     ) -> Vec<LocalRecordChange> {
         let have_zones_changed =
-            !Arc::ptr_eq(&shared, &self.current) && shared.by_zone != self.current.by_zone;
+            !self.is_current(&shared) && shared.by_zone != self.current.by_zone;
 
         // Withdrawals come first, so that their successors fit into the limits.
         let mut changes = Vec::new();
@@ -192,11 +222,31 @@ mod tests {
         }
     }
 
+    #[test]
+    fn the_names_of_a_view_are_not_shared_if_other_clients_get_a_block_without_them() {
+        let layer = SharedLayer {
+            is_joined: true,
+            ..layer_with_one_file(1)
+        };
+        let name = "files.example.org".parse().unwrap();
+        let zone: Name = "example.org".parse().unwrap();
+        for has_view in [false, true] {
+            let mut shared = SharedLayers::default();
+            shared.add_block([&zone].into_iter(), has_view, vec![layer.clone()]);
+            assert!(shared.is_shared(&name, layer.layer));
+            assert_eq!(shared.joined_names().0.len(), 1);
+
+            shared.add_block([&Name::root()].into_iter(), false, Vec::new());
+            assert_eq!(shared.is_shared(&name, layer.layer), !has_view);
+            assert_eq!(shared.joined_names().0.len(), 0);
+        }
+    }
+
     fn blocks(blocks: &[(&str, Option<SharedLayer>)]) -> Arc<SharedLayers> {
         let mut shared = SharedLayers::default();
         for (zone, layer) in blocks {
             let zone: Name = zone.parse().unwrap();
-            shared.add_block([&zone].into_iter(), layer.iter().cloned().collect());
+            shared.add_block([&zone].into_iter(), false, layer.iter().cloned().collect());
         }
         Arc::new(shared)
     }

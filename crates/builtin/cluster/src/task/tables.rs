@@ -60,11 +60,12 @@ impl ClusterTask {
         let changed = &self.shared.changed;
         let mut changes = self.tables.take_local_changes(layer, changed);
         let shared_layers = Arc::clone(&self.shared.shared_layers.lock());
+        let is_new_configuration = !self.tables.shared_layers.is_current(&shared_layers);
         let shared_changes = self
             .tables
             .shared_layers
             .take_changes(Arc::clone(&shared_layers), changed);
-        if !shared_changes.is_empty() {
+        if !shared_changes.is_empty() || is_new_configuration {
             self.update_joined_names(shared_layers.joined_names()).await;
         }
         changes.extend(shared_changes);
