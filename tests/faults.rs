@@ -11,6 +11,7 @@ mod memory;
 mod recovery;
 mod rows;
 mod sightings;
+mod sites;
 mod slow;
 mod stores;
 mod time;

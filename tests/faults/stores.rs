@@ -11,6 +11,7 @@ use super::containers::ContainerNames;
 use super::host::Host;
 use super::known_hosts::KnownHosts;
 use super::sightings::Sightings;
+use super::sites::ProxySites;
 use crate::blocklist::nginx::ListServer;
 use crate::console::lists::api_get;
 use crate::problems::{await_cleared, await_raised};
@@ -54,6 +55,7 @@ stores! {
     secondary_zones => SecondaryZones "needs mounts, faketime",
     known_hosts => KnownHosts "needs mounts, faketime",
     container_names => ContainerNames "needs mounts, faketime",
+    proxy_sites => ProxySites "needs mounts, faketime",
 }
 
 /// Something that the server keeps on a disk.

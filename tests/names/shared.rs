@@ -10,6 +10,7 @@ use portolan_testkit::client::DnsClient;
 use portolan_testkit::cluster::{TestCluster, TestNode};
 use portolan_testkit::netns::NetworkNamespace;
 use portolan_testkit::process::free_port;
+use portolan_testkit::wait::eventually;
 use tempfile::TempDir;
 
 use super::fixture::{
@@ -150,6 +151,50 @@ fn a_site_on_two_hosts_has_both_addresses_on_both() -> anyhow::Result<()> {
     members.directives(1).clear();
     members.reload(1)?;
     expect_on_both(&members, PROXIES[0], PROXIES[0])
+}
+
+#[test]
+fn sites_outlast_a_restart_while_their_files_cannot_be_read() -> anyhow::Result<()> {
+    let mut members = Members::new()?;
+    members.add_caddy(0, &["nas.example.org", "wiki.example.org"])?;
+    members.cluster.start()?;
+    let directory = members.directories[0].path().to_owned();
+    let is_stored = |entry: fs::DirEntry| entry.path().extension() == Some("sites".as_ref());
+    ensure!(eventually(|| {
+        fs::read_dir(directory.join(".state/recovery"))
+            .is_ok_and(|entries| entries.flatten().any(is_stored))
+    }));
+
+    let caddyfile = directory.join("Caddyfile");
+    for is_missing in [false, true] {
+        members.cluster.node_mut(0).stop()?;
+        if is_missing {
+            fs::remove_file(&caddyfile)?;
+        } else {
+            fs::write(&caddyfile, "}\n")?;
+        }
+        members.cluster.node_mut(0).start()?;
+        members.cluster.node(0).await_ready()?;
+        // The rows that the other member holds for the former process would be said to be on node1.
+        eventually(|| {
+            let explained = members.output(0, "explain wiki.example.org")?;
+            ensure!(
+                explained.contains("Caddyfile:3.") && !explained.contains("held"),
+                "{explained}"
+            );
+            Ok(())
+        })?;
+        members.expect(1, &[("wiki.example.org", A, PROXIES[0])])?;
+    }
+
+    members.write_sites(0, &["nas.example.org"])?;
+    members.expect(
+        1,
+        &[
+            ("wiki.example.org", A, NXDOMAIN),
+            ("nas.example.org", A, PROXIES[0]),
+        ],
+    )
 }
 
 #[test]

@@ -114,7 +114,7 @@ impl<'a> IncludeLister<'a> {
             allowed,
             home,
             found: BTreeMap::new(),
-            directories: BTreeSet::from([home.to_owned()]),
+            directories: BTreeSet::new(),
             is_truncated: false,
         }
     }
@@ -127,19 +127,20 @@ impl<'a> IncludeLister<'a> {
             listing.fault = Some(IncludeFault::Outside);
             return Some(listing);
         };
-        let mut matches = vec![start];
+        // Each match is a directory as the proxy knows it, and the one that this leads to.
+        let mut matches = vec![(start.clone(), start)];
         let mut parts = rest.iter().peekable();
         while let Some(part) = parts.next() {
             let is_last = parts.peek().is_none();
-            for directory in std::mem::take(&mut matches) {
+            for (written, directory) in std::mem::take(&mut matches) {
                 for name in self.matching_names(&directory, part)? {
                     match self.enter(&directory, &name, &mut 0) {
                         Ok((path, metadata)) if is_last && metadata.is_file() => {
-                            let file = self.add_file(directory.join(name), path, metadata);
+                            let file = self.add_file(written.join(name), path, metadata);
                             listing.files.extend(file);
                         }
                         Ok((path, metadata)) if metadata.is_dir() && matches.len() < MAX_FILES => {
-                            matches.push(path);
+                            matches.push((written.join(name), path));
                         }
                         Ok(_) => {}
                         Err(PathFailure::Absent) if has_wildcard(part) => {}

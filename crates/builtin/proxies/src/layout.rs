@@ -144,7 +144,7 @@ impl Layout {
         for home in HOMES.map(|home| path.join(home)) {
             for marker in &MARKERS {
                 if chosen.is_none_or(|chosen| chosen == marker.proxy) && marker.is_in(&home)? {
-                    return Ok(Some(Self::new(marker.proxy, &home, marker.entries)));
+                    return Ok(Some(marker.layout(&home)));
                 }
             }
         }
@@ -154,6 +154,17 @@ impl Layout {
     fn by_extension(path: &Path, chosen: Option<Proxy>) -> io::Result<Self> {
         if chosen != Some(Proxy::Caddy) && has_nginx_sites(path) {
             return Ok(Self::new(Proxy::Nginx, path, &["*"]));
+        }
+        if chosen.is_none()
+            && path.ends_with("conf.d")
+            && let Some(home) = path.parent()
+            && extensions(path)?.contains("conf")
+        {
+            // Its includes are written for the directory above.
+            return Ok(Self {
+                evidence: Evidence::Extension,
+                ..Self::new(Proxy::Nginx, home, &["conf.d/*.conf"])
+            });
         }
         let present = extensions(path)?;
         let found = EXTENSIONS
@@ -186,6 +197,17 @@ impl Marker {
         Self {
             extension: Some(extension),
             ..self
+        }
+    }
+
+    fn layout(&self, home: &Path) -> Layout {
+        let evidence = match self.extension {
+            Some(_) => Evidence::Extension,
+            None => Evidence::Name,
+        };
+        Layout {
+            evidence,
+            ..Layout::new(self.proxy, home, self.entries)
         }
     }
 

@@ -28,6 +28,7 @@ mod report;
 mod site;
 mod site_table;
 mod source;
+mod store;
 mod syntax_error;
 mod task;
 pub mod traefik;

@@ -11,9 +11,10 @@ use portolan_file_watch::paths::{
     self, DirectoryScanMode, FileSelectionRules, PathListing, is_absent,
 };
 use portolan_file_watch::{
-    FileMonitor, FileMonitorConfig, FileScanResult, FileTaskError, blocking,
+    FileMonitor, FileMonitorConfig, FileScanResult, FileTaskError, PathErrorKind, blocking,
 };
 use portolan_proto::Name;
+use portolan_state::StateDirectory;
 use rustix::process::{Uid, geteuid};
 use tracing::debug;
 
@@ -21,10 +22,11 @@ use crate::MAX_DEPTH;
 use crate::caddy::CaddyFile;
 use crate::environment::{EnvVariables, ProxyEnvironment};
 use crate::includes::{IncludeLister, allowed_directories};
-use crate::layout::Layout;
+use crate::layout::{Evidence, Layout};
 use crate::nginx::NginxFile;
 use crate::report::SiteProblemReporter;
 use crate::site::Proxy;
+use crate::store::SiteStore;
 use crate::syntax_error::SyntaxError;
 use crate::traefik::{
     self, ParsedTraefikRouters, TraefikFileError, TraefikGauges, TraefikMetrics,
@@ -50,6 +52,8 @@ pub(crate) struct ReaderSettings {
     /// Whether a path without sites is a problem.
     pub(crate) expects_sites: bool,
     pub(crate) metrics: Option<TraefikMetrics>,
+    /// The place where the sites are kept across a restart, if they are.
+    pub(crate) state_directory: Option<StateDirectory>,
 }
 
 /// The reader of the files of one directive.
@@ -63,6 +67,9 @@ pub(crate) struct ProxyReader {
     /// Whether the tree has changed since the last search.
     is_search_due: bool,
     is_first_scan: bool,
+    /// The place of the store, until the first scan has opened that.
+    state_directory: Option<StateDirectory>,
+    store: Option<SiteStore>,
     /// The user as which the files were last read.
     user: Uid,
     /// The files that cannot be parsed.
@@ -134,6 +141,8 @@ impl ProxyReader {
             tree: Arc::new(tree),
             is_search_due: true,
             is_first_scan: true,
+            state_directory: settings.state_directory,
+            store: None,
             user: geteuid(),
             broken: BTreeSet::new(),
             bad_routers: BTreeMap::new(),
@@ -186,6 +195,62 @@ impl ProxyReader {
             .collect();
         self.reporter
             .report_paths(&self.monitor, &self.tree, &bad_files);
+        self.add_earlier_sites(latest).await
+    }
+
+    /// Writes the sites of the last scan to the state directory.
+    pub(crate) async fn save(&mut self) -> Result<(), FileTaskError> {
+        match &mut self.store {
+            Some(store) => store.save().await,
+            None => Ok(()),
+        }
+    }
+
+    /// Completes the result of a scan with the sites from before the start whose files cannot be read.
+    async fn add_earlier_sites(
+        &mut self,
+        mut latest: Option<SiteSearch>,
+    ) -> Result<Option<SiteSearch>, FileTaskError> {
+        if let Some(directory) = self.state_directory.take() {
+            let roots = self.tree.roots.iter().map(|root| Arc::clone(&root.path));
+            self.store = Some(SiteStore::open(directory, roots.collect()).await?);
+        }
+        let Some(store) = &mut self.store else {
+            return Ok(latest);
+        };
+        let is_intact =
+            |file: &str| self.tree.files.contains_key(file) && !self.broken.contains(file);
+        let errors = self.monitor.errors();
+        let is_in_doubt = |root: &ConfigRoot| {
+            // A volume that is not mounted yet is an empty directory.
+            let has_no_files = !self.tree.files.keys().any(|file| root.contains(file));
+            let is_unrecognized = root
+                .layout
+                .as_ref()
+                .is_none_or(|layout| layout.evidence == Evidence::None);
+            (has_no_files && is_unrecognized)
+                || self.broken.iter().any(|file| root.contains(file))
+                || errors
+                    .iter()
+                    .any(|error| error.kind != PathErrorKind::Empty && root.contains(&error.path))
+        };
+        let roots = &self.tree.roots;
+        let has_forgotten = store.forget_unless(|path| {
+            roots
+                .iter()
+                .any(|root| *root.path == *path && is_in_doubt(root))
+        });
+        if has_forgotten && latest.is_none() {
+            let tree = Arc::clone(&self.tree);
+            latest = Some(blocking(move || tree.search()).await?);
+        }
+        if let Some(search) = &mut latest {
+            let unread = store
+                .earlier_sites()
+                .filter(|site| !is_intact(&site.place.file));
+            search.add_missing(unread);
+            store.replace(&search.sites);
+        }
         Ok(latest)
     }
 
@@ -286,7 +351,7 @@ impl ProxyReader {
                 (content, true)
             }
             ParsedFile::NginxOrCaddy(content, Some(error)) => {
-                self.reporter.report_broken(path, error, old.is_some());
+                self.reporter.report_broken(path, error);
                 if old.is_some() {
                     return false;
                 }
@@ -302,7 +367,9 @@ impl ProxyReader {
             ParsedFile::Traefik(_, Err(error)) => {
                 let has_names =
                     matches!(old, Some(ConfigFile::Traefik { names, .. }) if !names.is_empty());
-                self.traefik_reporter.broken(path, &error, has_names);
+                let may_be_stored = self.store.is_some() || self.state_directory.is_some();
+                self.traefik_reporter
+                    .broken(path, &error, has_names || may_be_stored);
                 return false;
             }
         };
@@ -341,6 +408,7 @@ impl RootListings {
             // A root that cannot be listed keeps its files, because its volume may be away.
             let mut root = root.clone();
             let listing = match Layout::detect(Path::new(&*root.path), proxy) {
+                Ok(layout) if root.has_lost_marker(layout.as_ref()) => PathListing::Missing,
                 Ok(layout) => {
                     root.update_layout(layout);
                     list_root(&mut root, &allowed, &target.selection)

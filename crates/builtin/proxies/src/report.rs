@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
 use std::sync::Arc;
 
-use portolan_file_watch::problems::{DOUBTFUL_FILE, FILE_TOO_LARGE, FILE_UNREADABLE};
+use portolan_file_watch::problems::{DOUBTFUL_FILE, FILE_MISSING, FILE_TOO_LARGE, FILE_UNREADABLE};
 use portolan_file_watch::{FileMonitor, PathError, PathErrorKind, problems};
 use portolan_problems::{Problem, ProblemKind, ProblemReporter};
 use portolan_text::shell_word;
@@ -28,6 +28,8 @@ pub(crate) struct SiteProblemReporter {
     reporter: ProblemReporter,
 }
 
+const EARLIER_SITES_STAY: &str = "Any sites that were read from there earlier are still served.";
+
 /// The maximum number of places that one problem lists.
 const MAX_LISTED_PLACES: usize = 5;
 
@@ -45,15 +47,10 @@ impl SiteProblemReporter {
     }
 
     /// Reports a file that cannot be parsed.
-    pub(crate) fn report_broken(&self, path: &str, error: SyntaxError, has_old_content: bool) {
+    pub(crate) fn report_broken(&self, path: &str, error: SyntaxError) {
         let title = format!("{path}:{} has a mistake: {}.", error.line, error.kind);
-        let detail = if has_old_content {
-            "The names that were read from the file earlier are still served."
-        } else {
-            "The names after that line may be missing."
-        };
         let problem = Problem::new(BAD_PROXY_FILE, path, title)
-            .with_detail(detail)
+            .with_detail(EARLIER_SITES_STAY)
             .with_remedy("Correct the file.")
             .with_plugin(self.plugin);
         self.reporter.raise(problem);
@@ -108,9 +105,17 @@ impl SiteProblemReporter {
             monitor.report(|_| true);
             return;
         }
-        monitor.report(|error| error.kind != PathErrorKind::Empty && !is_forbidden(error));
+        let is_missing = |error: &PathError| error.kind == PathErrorKind::Missing;
+        monitor.report(|error| {
+            error.kind != PathErrorKind::Empty && !is_missing(error) && !is_forbidden(error)
+        });
         let mut errors = monitor.errors();
         errors.retain(|error| error.kind != PathErrorKind::Empty);
+        let missing = errors
+            .iter()
+            .filter(|error| is_missing(error))
+            .map(|error| missing_problem(&error.path).with_plugin(self.plugin));
+        self.reporter.replace(FILE_MISSING, missing);
         let forbidden = errors
             .iter()
             .filter(|error| is_forbidden(error))
@@ -136,6 +141,16 @@ fn is_forbidden(error: &PathError) -> bool {
         error.kind,
         PathErrorKind::Unreadable(ErrorKind::PermissionDenied, _)
     )
+}
+
+fn missing_problem(path: &str) -> Problem {
+    let title = format!("{path} does not exist, or the proxy's main file in it is gone.");
+    Problem::new(FILE_MISSING, path, title)
+        .with_detail(EARLIER_SITES_STAY)
+        .with_remedy(
+            "Restore it, or correct the path in PROXY_FILES or proxy-names. In a container, check \
+             that it is mounted. If you have replaced the directory, restart Portolan.",
+        )
 }
 
 /// Describes a path that the server may not read. The command is not recursive, because of the keys beside it.

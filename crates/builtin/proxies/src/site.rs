@@ -4,10 +4,12 @@ use std::fmt;
 use std::sync::Arc;
 
 use portolan_proto::Name;
-use portolan_table::{SitePort, WildcardDepth};
+use portolan_table::SitePort;
+use serde::{Deserialize, Serialize};
 
 /// A reverse proxy whose files can be read.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
 pub(crate) enum Proxy {
     Nginx,
     Caddy,
@@ -45,13 +47,10 @@ pub(crate) const HTTPS: SitePort = SitePort {
     is_https: true,
 };
 
-impl Proxy {
-    /// Returns the number of labels that the proxy's wildcards match.
-    pub(crate) fn wildcard_depth(self) -> WildcardDepth {
-        match self {
-            Self::Nginx => WildcardDepth::Any,
-            Self::Caddy | Self::Traefik => WildcardDepth::One,
-        }
+impl Site {
+    /// Returns whether the name is a wildcard that matches only one label.
+    pub(crate) fn is_narrow_wildcard(&self) -> bool {
+        self.name.is_wildcard() && self.proxy != Proxy::Nginx
     }
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use portolan_proto::Name;
-use portolan_table::{RecordSource, TableLayerId, WildcardDepth};
+use portolan_table::{RecordSource, TableLayerId};
 
 use crate::site::{Site, link_order};
 use crate::traefik::TRAEFIK_FILE;
@@ -22,7 +22,7 @@ pub(crate) struct SiteTable {
     holding: BTreeSet<SourceKey>,
 }
 
-/// The layer for each kind of wildcard.
+/// The layers of a directive. All exact names are in `any_depth`, so that other members join those of all proxies.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SiteLayers {
     pub(crate) any_depth: TableLayerId,
@@ -63,7 +63,7 @@ impl SiteTable {
     /// Replaces all sites, and returns the sources that have changed.
     pub(crate) fn replace(&mut self, sites: &[Site], now: Instant) -> BTreeSet<SourceKey> {
         let mut next = self.group(sites);
-        let mut changed = BTreeSet::new();
+        let mut changed = self.remove_moved(&next);
         for (key, names) in &mut self.sources {
             let active = next.remove(key).unwrap_or_default();
             if active != names.active {
@@ -78,6 +78,33 @@ impl SiteTable {
             self.sources.insert(key, SourceNames { active, held });
         }
         changed
+    }
+
+    /// Removes the sources whose names are now all at another line, and returns them. Holding these would double
+    /// the rows of a file whenever a line is inserted at its top.
+    fn remove_moved(&mut self, next: &BTreeMap<SourceKey, Vec<Name>>) -> BTreeSet<SourceKey> {
+        let identity = |(layer, source): &SourceKey| {
+            let source = source.local().filter(|source| !source.id.is_empty())?;
+            Some((
+                *layer,
+                source.kind,
+                Arc::clone(&source.group),
+                Arc::clone(&source.id),
+            ))
+        };
+        let successors: BTreeMap<_, _> = next
+            .iter()
+            .filter(|(key, _)| !self.sources.contains_key(key))
+            .filter_map(|(key, names)| Some((identity(key)?, names)))
+            .collect();
+        let has_moved = |key: &SourceKey, names: &mut SourceNames| {
+            let successor = identity(key).and_then(|identity| successors.get(&identity));
+            names.held.is_empty() && successor == Some(&&names.active)
+        };
+        self.sources
+            .extract_if(.., has_moved)
+            .map(|(key, _)| key)
+            .collect()
     }
 
     /// Ends the holds that are over, and returns the sources that have changed.
@@ -129,22 +156,22 @@ impl SiteTable {
             let names = sources.entry(key).or_insert_with(|| Vec::with_capacity(1));
             names.push(site.name.clone());
         };
-        match self.grouping {
-            SiteGrouping::ByLine => {
-                for site in self.best_sites(sites) {
-                    add(site, words::source_of(site));
-                }
+        if self.grouping == SiteGrouping::ByTraefikFile {
+            for site in sites {
+                add(
+                    site,
+                    RecordSource::file(&TRAEFIK_FILE, Arc::clone(&site.place.file)),
+                );
             }
-            SiteGrouping::ByTraefikFile => {
-                for site in sites {
-                    add(
-                        site,
-                        RecordSource::file(&TRAEFIK_FILE, Arc::clone(&site.place.file)),
-                    );
-                }
-            }
+            return sources;
+        }
+        for site in self.best_sites(sites) {
+            add(site, words::source_of(site));
         }
         sources
+            .into_iter()
+            .map(|((layer, source), names)| ((layer, with_id(source, &names)), names))
+            .collect()
     }
 
     /// Returns one site for each name, in their order.
@@ -170,9 +197,10 @@ impl SiteTable {
     }
 
     fn layer(&self, site: &Site) -> TableLayerId {
-        match site.proxy.wildcard_depth() {
-            WildcardDepth::Any => self.layers.any_depth,
-            WildcardDepth::One => self.layers.one_label,
+        if site.is_narrow_wildcard() {
+            self.layers.one_label
+        } else {
+            self.layers.any_depth
         }
     }
 }
@@ -185,6 +213,14 @@ impl SourceNames {
         let active: BTreeSet<_> = self.active.iter().collect();
         self.held.retain(|(name, _)| !active.contains(name));
     }
+}
+
+/// Gives the source of a line its first name as its ID, by which the cluster recognizes it at another line.
+fn with_id(mut source: RecordSource, names: &[Name]) -> RecordSource {
+    if let (RecordSource::Local(local), Some(first)) = (&mut source, names.first()) {
+        local.id = first.to_string().into();
+    }
+    source
 }
 
 #[cfg(test)]
@@ -211,6 +247,16 @@ mod tests {
         assert_eq!(table.expire(start + HOLD).len(), 1);
         assert_eq!(counts(&table), [(1, 0)]);
         assert_eq!(table.next_expiry(), None);
+    }
+
+    #[test]
+    fn a_site_that_moves_to_another_line_is_not_held_at_the_old_one() {
+        let now = portolan_runtime::clock::now();
+        let mut table = table();
+        table.replace(&[site("a.example", 1)], now);
+        let changed = table.replace(&[site("b.example", 1), site("a.example", 2)], now);
+        assert_eq!(changed.len(), 3);
+        assert_eq!(counts(&table), [(1, 0), (1, 0)]);
     }
 
     #[test]

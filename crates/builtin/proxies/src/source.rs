@@ -108,6 +108,7 @@ impl NameSource for ProxyNames {
         SourceEffects {
             host,
             follows_containers: source.address.is_none(),
+            stores_names: true,
             public_address_use: is_public.then_some(&source.position),
             ..SourceEffects::default()
         }
@@ -130,7 +131,10 @@ impl NameSource for ProxyNames {
         .find_map(|host| host.cloned())
         .unwrap_or_else(HostAddresses::detected);
         let settings = ProxyTaskSettings {
-            reader: self.reader_settings(),
+            reader: ReaderSettings {
+                state_directory: Some(context.services.state_directory.clone()),
+                ..self.reader_settings()
+            },
             layers: SiteLayers {
                 any_depth,
                 one_label,
@@ -192,6 +196,7 @@ impl ProxyNames {
             serves_localhost: false,
             expects_sites: true,
             metrics: None,
+            state_directory: None,
         }
     }
 }

@@ -131,7 +131,7 @@ impl ProxyTask {
             .await
             .map_err(|_| FileTaskError::NoReceiver)?;
         self.reader.watch().await;
-        Ok(())
+        self.reader.save().await
     }
 
     fn load_state(&self, addresses: &[IpAddr]) -> LoadState {

@@ -11,7 +11,7 @@ use crate::caddy::{self, CaddyFile};
 use crate::environment::EnvVariables;
 use crate::findings::{Findings, Omission, is_localhost};
 use crate::includes::IncludeListing;
-use crate::layout::Layout;
+use crate::layout::{Evidence, Layout};
 use crate::nginx::{self, NginxFile};
 use crate::site::{Place, Proxy, Site};
 use crate::traefik::RoutedName;
@@ -118,8 +118,15 @@ impl ConfigTree {
 }
 
 impl ConfigRoot {
-    /// Takes a newly detected layout, unless the known one has better evidence. While its main file is being
-    /// saved, a directory would otherwise pass for that of another proxy, whose files would be opened.
+    /// Returns whether the file or directory by which the layout was recognized is gone. The root then counts as
+    /// missing, because its volume may be away.
+    pub(crate) fn has_lost_marker(&self, detected: Option<&Layout>) -> bool {
+        let is_by_name = |layout: &Layout| layout.evidence == Evidence::Name;
+        self.layout.as_ref().is_some_and(is_by_name) && !detected.is_some_and(is_by_name)
+    }
+
+    /// Takes a newly detected layout, unless the known one has better evidence. While its only site is being
+    /// saved, a directory would otherwise pass for that of Traefik, whose files would be opened.
     pub(crate) fn update_layout(&mut self, detected: Option<Layout>) {
         let evidence = |layout: &Option<Layout>| layout.as_ref().map(|layout| layout.evidence);
         if evidence(&detected) >= evidence(&self.layout) {
@@ -136,6 +143,18 @@ impl ConfigRoot {
 }
 
 impl SiteSearch {
+    /// Adds those of `sites` whose names were not found.
+    pub(crate) fn add_missing<'s>(&mut self, sites: impl Iterator<Item = &'s Site>) {
+        let mut sites = sites.peekable();
+        if sites.peek().is_none() {
+            return;
+        }
+        let found: HashSet<_> = self.sites.iter().map(|site| site.name.clone()).collect();
+        self.sites
+            .extend(sites.filter(|site| !found.contains(&site.name)).cloned());
+        self.limit_names();
+    }
+
     /// Drops the sites of the names beyond the first [`MAX_NAMES`].
     fn limit_names(&mut self) {
         let mut names = HashSet::new();

@@ -9,6 +9,9 @@ const NGINX_OFF: &str = "server { server_name off.example.org; }\n";
 const CADDY_A: &str = "a.example.org {\n}\n";
 const TRAEFIK_A: &str = "http:\n  routers:\n    a:\n      rule: Host(`a.example.org`)\n";
 
+const MISSING: &str =
+    "file_missing: /proxy does not exist, or the proxy's main file in it is gone.";
+
 /// A file that raises a problem if it is read.
 const NOT_READ: &str = "} {{ [\n";
 
@@ -101,6 +104,37 @@ async fn absolute_includes_and_links_work_in_a_directory_that_has_moved() {
 }
 
 #[tokio::test]
+async fn the_directory_of_sites_alone_can_include_its_subdirectories() {
+    let mut fixture = ProxyFixture::new(&[
+        (
+            "conf.d/main.conf",
+            "include /etc/nginx/conf.d/a/*; include conf.d/b/*;",
+        ),
+        ("conf.d/a/site", NGINX_A),
+        ("conf.d/b/site", NGINX_B),
+    ]);
+    fixture.settings.paths = vec![fixture.path("conf.d")];
+    assert_eq!(fixture.summary().await, "a b");
+}
+
+#[tokio::test]
+async fn a_broken_version_of_a_config_map_keeps_the_names() {
+    let fixture = ProxyFixture::new(&[
+        ("Caddyfile", "import sites/*\n"),
+        ("sites", "-> ..data/sites"),
+        ("..data", "-> ..v1"),
+        ("..v1/sites/a", CADDY_A),
+        ("..v2/sites/a", "}\n"),
+    ]);
+    let mut reader = fixture.reader();
+    scan(&mut reader).await;
+    fs::remove_file(fixture.path("..data")).unwrap();
+    fixture.write("..data", "-> ..v2");
+    assert!(reader.scan().await.unwrap().is_none());
+    assert_eq!(reader.broken().len(), 1);
+}
+
+#[tokio::test]
 async fn neither_includes_nor_links_lead_out_of_the_given_paths() {
     let main = "include SCRATCH/other/sites/*;\ninclude ../other/sites/b;\ninclude sites/*;\ninclude link/*;\n\
                 server { server_name a.example.org; include ../other/sites/b; }";
@@ -175,7 +209,7 @@ async fn a_path_that_is_missing_keeps_its_names_and_is_reported() {
     fs::rename(fixture.path(""), fixture.path("../away")).unwrap();
     assert!(reader.scan().await.unwrap().is_none());
     assert_eq!(names(&reader.tree.search().sites), ["a"]);
-    assert_eq!(fixture.problems(), ["file_missing: /proxy does not exist."]);
+    assert_eq!(fixture.problems(), [MISSING]);
 }
 
 #[tokio::test]
@@ -188,8 +222,8 @@ async fn no_other_file_is_opened_while_the_main_file_is_away() {
     let mut reader = fixture.reader();
     scan(&mut reader).await;
     fs::rename(fixture.path("Caddyfile"), fixture.path("Caddyfile~")).unwrap();
-    scan(&mut reader).await;
-    assert_eq!(fixture.problems(), ["no_proxy_sites: /proxy has no site."]);
+    assert!(reader.scan().await.unwrap().is_none());
+    assert_eq!(fixture.problems(), [MISSING]);
 }
 
 #[tokio::test]

@@ -49,7 +49,7 @@ impl TraefikProblemReporter {
         self.reporter.clear(BAD_TRAEFIK_ROUTERS, path);
         let problem = Problem::new(BAD_TRAEFIK_FILE, path, format!("{path} cannot be parsed."))
             .with_detail(if has_old_names {
-                "The names that were read from it earlier are still served."
+                "Any names that were read from it earlier are still served."
             } else {
                 "Its names are not served."
             })

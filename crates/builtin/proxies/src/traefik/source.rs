@@ -152,6 +152,7 @@ impl TraefikExternals {
             serves_localhost: true,
             expects_sites: false,
             metrics: Some(metrics.clone()),
+            state_directory: None,
         };
         ProxyTaskSettings {
             reader,
