@@ -145,6 +145,10 @@ impl CorefileDraft {
             self.localises_queries.then_some("localise_queries"),
         );
         file.directive("docker-cluster", CONTAINER_NAMES);
+        file.line(
+            "# Answer the sites of a reverse proxy, if PROXY_FILES has the path of its files.",
+        );
+        file.line("proxy-names");
         file.gap();
         self.blocking.write(&mut file);
         self.query_log.write(&mut file);

@@ -176,6 +176,7 @@ async fn loops_and_repeated_includes_end() {
         "nginx.conf",
         "server { server_name a.example.org; }\ninclude 0;",
     )]);
+    fixture.write("8", &"listen 80;".repeat(1_000));
     for level in 0..8 {
         fixture.write(
             &level.to_string(),

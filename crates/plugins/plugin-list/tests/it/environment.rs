@@ -282,7 +282,7 @@ fn every_variable_is_tested_and_documented() -> std::io::Result<()> {
     let is_variable = |text: &&str| {
         let is_letter = |c: char| c.is_ascii_uppercase() || c == '_';
         let is_long = text.len() > 4 && text.contains('_');
-        (is_long || *text == "HOSTIP") && text.chars().all(is_letter)
+        (is_long || *text == "HOSTIP") && !text.starts_with("CARGO_") && text.chars().all(is_letter)
     };
     let variables: BTreeSet<&str> = sources.split('"').filter(is_variable).collect();
     assert!(variables.len() > 25, "{variables:?}");
