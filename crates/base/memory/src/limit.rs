@@ -23,11 +23,20 @@ pub fn limit() -> Option<u64> {
     MemoryLimit::read().map(|limit| limit.bytes)
 }
 
+/// Returns the lowest cgroup limit in bytes, or `None` if only the machine limits the process.
+pub fn cgroup_limit() -> Option<u64> {
+    MemoryLimit::of_cgroup().map(|limit| limit.bytes)
+}
+
 impl MemoryLimit {
+    pub(crate) fn of_cgroup() -> Option<Self> {
+        Self::read().filter(|limit| limit.group.is_some())
+    }
+
     pub(crate) fn read() -> Option<Self> {
         let of_cgroup = fs::read_to_string("/proc/self/cgroup")
             .ok()
-            .and_then(|groups| cgroup_limit(&groups, Path::new(CGROUP_ROOT)));
+            .and_then(|groups| lowest_limit(&groups, Path::new(CGROUP_ROOT)));
         let of_machine =
             read_kib("/proc/meminfo", "MemTotal:").map(|bytes| Self { bytes, group: None });
         of_cgroup
@@ -63,7 +72,7 @@ fn release_freed_memory() {
 
 /// Returns the lowest limit of the cgroups listed in `groups`, which has the format of
 /// /proc/PID/cgroup (`cgroups(7)`).
-fn cgroup_limit(groups: &str, root: &Path) -> Option<MemoryLimit> {
+fn lowest_limit(groups: &str, root: &Path) -> Option<MemoryLimit> {
     let mut limits = Vec::new();
     for line in groups.lines() {
         let mut fields = line.splitn(3, ':').skip(1);
@@ -152,7 +161,7 @@ mod tests {
                 fs::create_dir_all(path.parent().unwrap()).unwrap();
                 fs::write(path, text).unwrap();
             }
-            let limit = cgroup_limit(groups, root.path());
+            let limit = lowest_limit(groups, root.path());
             assert_eq!(limit.map(|limit| limit.bytes), expected, "{groups}");
         }
     }
