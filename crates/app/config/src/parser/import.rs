@@ -54,6 +54,7 @@ impl CorefileParser<'_> {
         if let Some(tokens) = self.snippets.get(&target.text) {
             self.snippet_imports += 1;
             let tokens = Arc::clone(tokens);
+            self.refuse_loop(&tokens, "snippet", &target.text, target)?;
             self.count(&tokens, target);
             return self.push_within_limit(
                 self.snippet_imports,
@@ -61,7 +62,7 @@ impl CorefileParser<'_> {
                 target,
                 format!(
                     "maximum snippet import depth ({MAX_SNIPPET_IMPORTS}) exceeded: \
-                     snippet '{}' imports itself",
+                     snippet '{}' is imported again and again",
                     target.text
                 ),
                 vec![tokens],
@@ -86,6 +87,24 @@ impl CorefileParser<'_> {
             ),
             sources,
         )
+    }
+
+    /// Fails if the import at `target` stands within the snippet or file that has `tokens`.
+    fn refuse_loop(
+        &mut self,
+        tokens: &Arc<[Token]>,
+        kind: &str,
+        name: &str,
+        target: &Token,
+    ) -> Result<(), ConfigError> {
+        if !self.stream.is_within(tokens) {
+            return Ok(());
+        }
+        self.give_up();
+        let message = format!(
+            "the {kind} '{name}' imports itself through this line: remove the line, or import something else"
+        );
+        Err(ConfigError::parsing(&target.position, message))
     }
 
     /// Counts the tokens of a repeated import toward the configuration's size limit. The lexer has
@@ -158,6 +177,7 @@ impl CorefileParser<'_> {
     fn read(&mut self, path: &Path, target: &Token) -> Result<Arc<[Token]>, ConfigError> {
         if let Some(tokens) = self.files.get(path) {
             let tokens = Arc::clone(tokens);
+            self.refuse_loop(&tokens, "file", &path.to_string_lossy(), target)?;
             self.count(&tokens, target);
             return Ok(tokens);
         }

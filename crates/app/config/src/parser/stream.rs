@@ -13,6 +13,8 @@ use portolan_corefile::token::Token;
 #[derive(Debug)]
 pub(super) struct TokenStream {
     frames: Vec<TokenCursor>,
+    /// The source of the last token, after the sources whose imports have led to it.
+    ancestors: Vec<Arc<[Token]>>,
     /// Whether an imported file or snippet has begun or ended since the last token was consumed.
     crossed: bool,
     /// The last token consumed.
@@ -24,6 +26,8 @@ pub(super) struct TokenStream {
 struct TokenCursor {
     tokens: Arc<[Token]>,
     next: usize,
+    /// The number of imports that have led to it.
+    depth: usize,
 }
 
 impl TokenStream {
@@ -31,9 +35,11 @@ impl TokenStream {
         let frames = vec![TokenCursor {
             tokens: Arc::from(tokens),
             next: 0,
+            depth: 0,
         }];
         Self {
             frames,
+            ancestors: Vec::new(),
             crossed: true,
             last: None,
         }
@@ -41,8 +47,19 @@ impl TokenStream {
 
     /// Inserts tokens in front of the remaining input.
     pub(super) fn push(&mut self, tokens: Arc<[Token]>) {
-        self.frames.push(TokenCursor { tokens, next: 0 });
+        self.frames.push(TokenCursor {
+            tokens,
+            next: 0,
+            depth: self.ancestors.len(),
+        });
         self.crossed = true;
+    }
+
+    /// Returns whether the last token is part of `tokens`, or of something that they import.
+    pub(super) fn is_within(&self, tokens: &Arc<[Token]>) -> bool {
+        self.ancestors
+            .iter()
+            .any(|ancestor| Arc::ptr_eq(ancestor, tokens))
     }
 
     pub(super) fn peek(&mut self) -> Option<&Token> {
@@ -64,6 +81,10 @@ impl TokenStream {
         let frame = self.frames.last_mut()?;
         let mut token = frame.tokens.get(frame.next)?.clone();
         frame.next += 1;
+        if self.crossed {
+            self.ancestors.truncate(frame.depth);
+            self.ancestors.push(Arc::clone(&frame.tokens));
+        }
         token.first_on_line |= std::mem::take(&mut self.crossed);
         self.last = Some(token.clone());
         Some(token)

@@ -197,7 +197,7 @@ fn snippet_and_import_errors_are_reported() {
         ),
         (
             "(loop) {\n import loop\n}\n. {\n import loop\n}",
-            &["maximum snippet import depth (10000) exceeded"],
+            &["Corefile:2:9 - Error during parsing: the snippet 'loop' imports itself"],
         ),
         (
             ". {\n import s\n}\n(s) {\n}",
@@ -234,8 +234,19 @@ fn snippet_and_import_errors_are_reported() {
 
 #[test]
 fn exponentially_growing_imports_hit_the_limit() {
-    let text = "(a) {\n import a\n import a\n}\n. {\n import a\n}";
-    let errors = parse_and_format(text).expect_err("an error");
+    let snippets: Vec<_> = (0..20)
+        .map(|level| {
+            format!(
+                "(s{}) {{\n import s{level}\n import s{level}\n}}",
+                level + 1
+            )
+        })
+        .collect();
+    let text = format!(
+        "(s0) {{\n}}\n{}\n. {{\n import s20\n}}",
+        snippets.join("\n")
+    );
+    let errors = parse_and_format(&text).expect_err("an error");
     assert!(errors.contains("maximum snippet import depth"), "{errors}");
 }
 

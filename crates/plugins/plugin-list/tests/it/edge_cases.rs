@@ -169,7 +169,7 @@ const CASES: &[(u32, &str, ExpectedLoad)] = &[
     (
         30,
         "(loop) {\n import loop\n}\n. {\n import loop\n}",
-        Refused("maximum snippet import depth (10000) exceeded"),
+        Refused("the snippet 'loop' imports itself"),
     ),
     (
         31,

@@ -128,7 +128,7 @@ fn files_that_cannot_be_imported_are_reported() {
 }
 
 #[test]
-fn import_cycles_hit_the_limit() {
+fn an_import_loop_is_named_with_the_line_that_closes_it() {
     let directory = directory(&[
         ("Corefile", ". {\n import a.conf\n}\n"),
         ("a.conf", "import b.conf\n"),
@@ -136,7 +136,7 @@ fn import_cycles_hit_the_limit() {
     ]);
     let errors = load(directory.path()).expect_err("refused").to_string();
     assert!(
-        errors.contains("maximum file import depth (100000) exceeded"),
+        errors.contains("b.conf:1:") && errors.contains("a.conf' imports itself"),
         "{errors}"
     );
 }
