@@ -70,7 +70,7 @@ impl AdminServer {
 
     fn command_router(&self) -> Router {
         let serves = BTreeSet::from([EndpointKind::Health, EndpointKind::Console]);
-        routes::router(&serves, &self.services)
+        routes::router(&serves, &self.services, &self.console.runtime)
     }
 }
 

@@ -8,6 +8,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use axum::Router;
+use futures_util::FutureExt as _;
 use hyper::Request;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
@@ -21,19 +22,21 @@ use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time;
 use tokio_rustls::TlsAcceptor;
+use tokio_util::io::{InspectReader, InspectWriter};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 
 use crate::CLOSE_GRACE;
 use crate::access::AdminTlsConfig;
+use crate::activity::ConnectionActivity;
 use crate::peer::AdminConnectionInfo;
 use crate::streams::EventStreamLimiter;
 
 /// The accept loop of one admin listener.
 ///
-/// At most [`MAX_CONNECTIONS`] are open. A new connection evicts the oldest, so that clients
-/// holding connections cannot lock others out. Connections with an event stream are spared, because
-/// they are long-lived and few.
+/// At most [`MAX_CONNECTIONS`] are open. A new connection evicts the one that has been idle longest,
+/// so that clients holding connections cannot lock others out. Connections with a request or an event
+/// stream go last.
 pub(crate) struct AcceptLoop {
     listener: ListenSocket,
     /// The current routes.
@@ -43,9 +46,16 @@ pub(crate) struct AcceptLoop {
     /// The connection tasks.
     connections: JoinSet<()>,
     /// The open connections, oldest first.
-    by_age: VecDeque<(AbortHandle, EventStreamLimiter)>,
+    by_age: VecDeque<(AbortHandle, ConnectionState)>,
     /// The limiter on server-sent event streams, shared by all connections of the listener.
     streams: EventStreamLimiter,
+}
+
+/// The state that a connection shares with the accept loop.
+#[derive(Clone)]
+struct ConnectionState {
+    streams: EventStreamLimiter,
+    activity: ConnectionActivity,
 }
 
 /// A listening socket of the admin server.
@@ -133,22 +143,22 @@ impl AcceptLoop {
 
     /// Starts serving a connection.
     fn open(&mut self, stream: AcceptedStream) {
-        while self.by_age.len() >= MAX_CONNECTIONS {
-            let oldest = self.by_age.iter().position(|(_, it)| !it.is_open());
-            if let Some((oldest, _)) = self.by_age.remove(oldest.unwrap_or(0)) {
-                oldest.abort();
-            }
+        if self.by_age.len() >= MAX_CONNECTIONS {
+            self.evict_one();
         }
         let router = self.router.clone();
         let stop = self.stop.clone();
         let connections = &mut self.connections;
-        let streams = self.streams.for_connection();
+        let state = ConnectionState {
+            streams: self.streams.for_connection(),
+            activity: ConnectionActivity::default(),
+        };
         let connection = match stream {
             AcceptedStream::Tcp(stream) => {
                 // It may fail on a connection that has ended already.
                 let _ = SockRef::from(&stream).set_tcp_user_timeout(Some(SEND_TIMEOUT));
                 let info = AdminConnectionInfo::from_tcp(&stream);
-                let known = (info, streams.clone());
+                let known = (info, state.clone());
                 match info.local.and_then(|local| (self.tls)(local)) {
                     Some(config) => connections.spawn(serve_with_tls(
                         stream,
@@ -161,10 +171,23 @@ impl AcceptLoop {
                 }
             }
             AcceptedStream::Unix(stream, info) => {
-                connections.spawn(serve(stream, (info, streams.clone()), router, stop))
+                connections.spawn(serve(stream, (info, state.clone()), router, stop))
             }
         };
-        self.by_age.push_back((connection, streams));
+        self.by_age.push_back((connection, state));
+    }
+
+    fn evict_one(&mut self) {
+        let least_active = self
+            .by_age
+            .iter()
+            .take(MAX_CONNECTIONS - SPARED_NEW_CONNECTIONS)
+            .enumerate()
+            .min_by_key(|(_, (_, state))| (state.streams.is_open(), state.activity.rank()))
+            .map(|(index, _)| index);
+        if let Some((connection, _)) = least_active.and_then(|index| self.by_age.remove(index)) {
+            connection.abort();
+        }
     }
 
     /// Drops the handles of connections that have ended.
@@ -179,7 +202,7 @@ impl AcceptLoop {
 async fn serve_with_tls(
     stream: TcpStream,
     acceptor: TlsAcceptor,
-    known: (AdminConnectionInfo, EventStreamLimiter),
+    known: (AdminConnectionInfo, ConnectionState),
     router: watch::Receiver<Router>,
     stop: CancellationToken,
 ) {
@@ -205,16 +228,22 @@ async fn serve_with_tls(
 /// details are added to each request as extensions.
 async fn serve(
     stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
-    (info, streams): (AdminConnectionInfo, EventStreamLimiter),
+    (info, state): (AdminConnectionInfo, ConnectionState),
     router: watch::Receiver<Router>,
     stop: CancellationToken,
 ) {
+    let stream = InspectReader::new(stream, state.activity.observer());
+    let stream = InspectWriter::new(stream, state.activity.observer());
     // Each request uses the current routes, however old its connection is.
     let service = service_fn(move |mut request: Request<Incoming>| {
         request.extensions_mut().insert(info);
-        request.extensions_mut().insert(streams.clone());
+        request.extensions_mut().insert(state.streams.clone());
         let current = router.borrow().clone();
-        TowerToHyperService::new(current).call(request)
+        let activity = state.activity.clone();
+        activity.set_has_request(true);
+        TowerToHyperService::new(current)
+            .call(request)
+            .inspect(move |_| activity.set_has_request(false))
     });
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())
@@ -237,6 +266,10 @@ async fn serve(
 
 /// Maximum number of open connections per listener.
 pub(crate) const MAX_CONNECTIONS: usize = 64;
+
+/// The number of the newest connections that are never evicted. They look idle until their first
+/// request has been read, and one of them may be a health check.
+const SPARED_NEW_CONNECTIONS: usize = 16;
 
 /// Timeout for reading the request headers, and the idle timeout between requests.
 pub(crate) const HEADER_TIMEOUT: Duration = Duration::from_secs(5);

@@ -1,4 +1,4 @@
-//! The dedicated thread and runtime of the admin server.
+//! The threads of the admin server: one for its connections, and one for the handlers of the console.
 
 use std::io;
 use std::thread::{
@@ -12,7 +12,7 @@ use tokio_util::task::TaskTracker;
 
 use crate::CLOSE_GRACE;
 
-/// The dedicated thread and tokio runtime of the admin server.
+/// A thread with its own tokio runtime.
 #[derive(Debug)]
 pub(crate) struct AdminThread {
     /// The handle for spawning tasks on the admin server's runtime.
@@ -25,7 +25,7 @@ pub(crate) struct AdminThread {
 }
 
 impl AdminThread {
-    pub(crate) fn start() -> io::Result<Self> {
+    pub(crate) fn start(name: &str) -> io::Result<Self> {
         let runtime = Builder::new_current_thread()
             .enable_io()
             .enable_time()
@@ -42,7 +42,7 @@ impl AdminThread {
             let _ = time::timeout(CLOSE_GRACE * 2, tracked.wait()).await;
         };
         let thread = thread::Builder::new()
-            .name("admin".to_owned())
+            .name(name.to_owned())
             .spawn(move || runtime.block_on(serve))?;
         Ok(Self {
             runtime: handle,

@@ -46,6 +46,7 @@ pub fn route(path: &'static str, handler: RouteHandler) -> AdminRoute {
         access: RouteAccessLevel::Readers,
         named_tokens: NamedTokenAccess::Full,
         method_hint: None,
+        turn: None,
         handler,
     }
 }

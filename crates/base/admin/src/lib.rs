@@ -15,12 +15,14 @@
 
 mod access;
 pub mod accounts;
+mod activity;
 mod address;
 mod attempts;
 mod authorization;
 mod commands;
 mod connection;
 mod credentials;
+mod dispatch;
 mod engine;
 pub mod error;
 pub mod fields;
@@ -100,8 +102,11 @@ pub struct AdminServer {
     /// The addresses at which `/health` is polled.
     polled: watch::Sender<Vec<SocketAddr>>,
     socket_file: Option<Arc<SocketFile>>,
-    /// The serving thread. Declared last, so that it is dropped after the listeners.
+    /// The serving thread. It is dropped after the listeners.
     engine: AdminThread,
+    /// The thread that runs the handlers of the console, so that `/health` never waits for them. It
+    /// is dropped after the last connection.
+    console: AdminThread,
 }
 
 /// A configured admin endpoint: an address and the service offered there.
@@ -240,7 +245,8 @@ impl AdminServer {
         registry
             .register(Box::new(waiting_count.clone()))
             .map_err(AdminBindError::Metrics)?;
-        let engine = AdminThread::start().map_err(AdminBindError::Thread)?;
+        let engine = AdminThread::start("admin").map_err(AdminBindError::Thread)?;
+        let console = AdminThread::start("console").map_err(AdminBindError::Thread)?;
         let (polled, targets) = watch::channel(Vec::new());
         let mut admin = Self {
             services,
@@ -251,6 +257,7 @@ impl AdminServer {
             polled,
             socket_file: None,
             engine,
+            console,
         };
         let prepared = admin.prepare(endpoints)?;
         admin.commit(prepared);
@@ -348,7 +355,7 @@ impl AdminServer {
             if let Some(fresh) = fresh.remove(&listen) {
                 self.open(listen, wanted, fresh);
             } else if let Some(listening) = self.listening.get_mut(&listen) {
-                let router = routes::router(&wanted.serves, &self.services);
+                let router = routes::router(&wanted.serves, &self.services, &self.console.runtime);
                 drop(listening.router.send_replace(router));
                 listening.serves = wanted.serves;
             } else {
@@ -417,7 +424,7 @@ impl AdminServer {
         if serves.contains(&EndpointKind::Version) {
             info!(target: "plugin", "version endpoint listening on {typed}");
         }
-        let router = routes::router(&serves, &self.services);
+        let router = routes::router(&serves, &self.services, &self.console.runtime);
         let listening = self.serve(serves, fresh, router);
         self.listening.insert(listen, listening);
     }
@@ -522,16 +529,16 @@ impl AdminServer {
 }
 
 impl AdminEndpoint {
+    /// Returns the port, unless the address is invalid.
+    pub fn port(&self) -> Option<u16> {
+        self.addr.rsplit(':').next()?.parse().ok()
+    }
+
     /// Returns whether this endpoint conflicts with a listener on `other`. An invalid address
     /// returns `false` here and is reported when it is prepared.
     pub fn overlaps(&self, other: SocketAddr) -> bool {
-        let port = self
-            .addr
-            .rsplit(':')
-            .next()
-            .and_then(|port| port.parse().ok());
         // Resolve the name only if the ports match, because that may take seconds.
-        port == Some(other.port())
+        self.port() == Some(other.port())
             && ListenAddress::resolve(&self.addr).is_ok_and(|listen| listen.overlaps(other))
     }
 }

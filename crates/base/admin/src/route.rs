@@ -13,7 +13,7 @@ use axum::http::header::{
 };
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{AppendHeaders, IntoResponse};
-use tokio::sync::mpsc;
+use tokio::sync::{Semaphore, mpsc};
 
 use crate::EndpointKind;
 use crate::identity::RequestIdentity;
@@ -40,6 +40,8 @@ pub struct AdminRoute {
     pub named_tokens: NamedTokenAccess,
     /// The body of the 405 response to other methods. At most one route of a path may set this.
     pub method_hint: Option<&'static str>,
+    /// The permit to run the handler, if the route's requests [take turns](Self::in_turn).
+    pub turn: Option<Arc<Semaphore>>,
     /// The handler that produces the response.
     pub handler: RouteHandler,
 }
@@ -224,6 +226,16 @@ impl AdminRoute {
         }
     }
 
+    /// Returns this route of the console with one request at a time, because each one needs memory in
+    /// proportion to the server's data. A request that waits too long gets status 503.
+    #[must_use]
+    pub fn in_turn(self) -> Self {
+        Self {
+            turn: Some(Arc::new(Semaphore::new(1))),
+            ..self
+        }
+    }
+
     /// Returns this route with another choice of named tokens.
     #[must_use]
     pub fn with_named_tokens(self, named_tokens: NamedTokenAccess) -> Self {
@@ -250,8 +262,8 @@ impl RouteMethod {
 impl RouteHandler {
     /// Creates a handler that passes the URL's query string, which may be empty, to `respond`.
     ///
-    /// `respond` may await, which delays only its own connection. It must not block, because all
-    /// endpoints share one thread.
+    /// `respond` may await, which delays only its own connection. It must not block, because the
+    /// handlers of the console share one thread, and all others another.
     pub fn new<F>(respond: impl Fn(String) -> F + Send + Sync + 'static) -> Self
     where
         F: Future<Output = AdminResponse> + Send + 'static,

@@ -14,6 +14,7 @@ use axum::response::{IntoResponse as _, Response};
 use axum::routing::{MethodRouter, delete, get, patch, post, put};
 use portolan_runtime::readiness::{Readiness, ReadinessStatus};
 use portolan_telemetry::metrics::{self, MetricsRegistry};
+use tokio::runtime::Handle;
 use tower_http::compression::CompressionLayer;
 use tracing::error;
 
@@ -24,12 +25,17 @@ use crate::peer::AdminConnectionInfo;
 use crate::route::{AdminRequest, FALLBACK_PATH, is_api, problem};
 use crate::streams::EventStreamLimiter;
 use crate::{
-    AdminResponse, AdminRoute, AdminServices, EndpointKind, RouteAccessLevel, RouteMethod, upload,
+    AdminResponse, AdminRoute, AdminServices, EndpointKind, RouteAccessLevel, RouteMethod,
+    dispatch, upload,
 };
 
 /// Builds the HTTP router for an admin listener that offers the endpoint kinds in `serves`. Other
-/// paths get 404, and other methods 405.
-pub(crate) fn router(serves: &BTreeSet<EndpointKind>, services: &AdminServices) -> Router {
+/// paths get 404, and other methods 405. The handlers of the console run on `console`.
+pub(crate) fn router(
+    serves: &BTreeSet<EndpointKind>,
+    services: &AdminServices,
+    console: &Handle,
+) -> Router {
     let mut router = Router::new();
     for &kind in serves {
         if let Some((path, methods)) = builtin_route(kind, services) {
@@ -53,13 +59,14 @@ pub(crate) fn router(serves: &BTreeSet<EndpointKind>, services: &AdminServices) 
         if route.access == RouteAccessLevel::Readers && !serves.contains(&EndpointKind::Console) {
             route.access = RouteAccessLevel::Authorized;
         }
-        let methods = supplied_route(&route, &services.access_policy, is_first);
+        let methods = supplied_route(&route, &services.access_policy, console, is_first);
         router = router.route(route.path, methods);
     }
 
     let policy = services.access_policy.clone();
+    let console = console.clone();
     router.fallback(async move |request: Request| {
-        not_found(fallback.as_ref(), &policy, request).await
+        not_found(fallback.as_ref(), &policy, &console, request).await
     })
 }
 
@@ -103,12 +110,18 @@ fn builtin_route(
 
 /// Wraps the handler of an admin route that another component supplies with access control. Only
 /// the first route of a path answers the methods that have no route.
-fn supplied_route(route: &AdminRoute, policy: &AdminAccessPolicy, is_first: bool) -> MethodRouter {
+fn supplied_route(
+    route: &AdminRoute,
+    policy: &AdminAccessPolicy,
+    console: &Handle,
+    is_first: bool,
+) -> MethodRouter {
     let path = route.path;
     let supplied = route.clone();
     let policy = policy.clone();
+    let console = console.clone();
     let respond = async move |request: Request| {
-        let mut response = respond(&supplied, &policy, request)
+        let mut response = respond(&supplied, &policy, &console, request)
             .await
             .unwrap_or_else(|refusal| refusal.into_response_for(path));
         let has_challenge = supplied.access != RouteAccessLevel::Basic;
@@ -139,6 +152,7 @@ fn supplied_route(route: &AdminRoute, policy: &AdminAccessPolicy, is_first: bool
 async fn respond(
     route: &AdminRoute,
     policy: &AdminAccessPolicy,
+    console: &Handle,
     request: Request,
 ) -> Result<Response, AdminAccessDenied> {
     let (parts, body) = request.into_parts();
@@ -167,11 +181,15 @@ async fn respond(
         }
         _ => {}
     }
-    let streams = extensions.get::<EventStreamLimiter>();
-    let mut response = match (route.handler.respond(request).await, streams) {
-        (AdminResponse::Events(events), Some(streams)) => streams.open(events, period),
-        (other, _) => other.into_response(),
+    let streams = extensions.get::<EventStreamLimiter>().cloned();
+    let handler = route.handler.clone();
+    let work = async move {
+        match (handler.respond(request).await, streams) {
+            (AdminResponse::Events(events), Some(streams)) => streams.open(events, period),
+            (other, _) => other.into_response(),
+        }
     };
+    let mut response = dispatch::run(route, console, work).await;
     if is_console {
         let fields = response.headers_mut();
         fields.extend(SECURITY_HEADERS.clone());
@@ -211,6 +229,7 @@ async fn read_body(body: Body, limit: usize) -> Result<String, AdminAccessDenied
 async fn not_found(
     fallback: Option<&AdminRoute>,
     policy: &AdminAccessPolicy,
+    console: &Handle,
     request: Request,
 ) -> Response {
     if is_api(request.uri().path()) {
@@ -218,7 +237,7 @@ async fn not_found(
     }
     if let Some(route) = fallback
         && request.method() == route.method.as_str()
-        && let Ok(response) = respond(route, policy, request).await
+        && let Ok(response) = respond(route, policy, console, request).await
     {
         return response;
     }

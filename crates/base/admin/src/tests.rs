@@ -125,7 +125,7 @@ async fn each_client_gets_only_the_routes_of_its_level() {
         EndpointKind::Console,
         EndpointKind::Metrics,
     ]);
-    let router = routes::router(&serves, &services);
+    let router = routes::router(&serves, &services, &tokio::runtime::Handle::current());
     let statuses = async |client: AdminConnectionInfo, token: &str| {
         let mut statuses = Vec::new();
         for path in ["/health", "/metrics", "/members", FLUSH] {
@@ -184,6 +184,7 @@ fn a_slow_handler_does_not_block_other_requests() {
         access: RouteAccessLevel::Anyone,
         named_tokens: NamedTokenAccess::Full,
         method_hint: None,
+        turn: None,
         handler: RouteHandler::new(move |query| {
             let begun = begun.clone();
             let mut finished = finished.clone();
@@ -737,6 +738,7 @@ fn services() -> AdminServices {
                 access: RouteAccessLevel::Readers,
                 named_tokens: NamedTokenAccess::Full,
                 method_hint: None,
+                turn: None,
                 handler: RouteHandler::for_request(
                     async |AdminRequest { query, client, .. }| {
                         AdminResponse::Json(format!("{query} {client:?}"))
@@ -750,6 +752,7 @@ fn services() -> AdminServices {
                 access: RouteAccessLevel::Readers,
                 named_tokens: NamedTokenAccess::Full,
                 method_hint: None,
+                turn: None,
                 handler: RouteHandler::new(async |_| AdminResponse::Json("[]".to_owned())),
             },
             AdminRoute {
@@ -759,6 +762,7 @@ fn services() -> AdminServices {
                 access: RouteAccessLevel::Authorized,
                 named_tokens: NamedTokenAccess::Full,
                 method_hint: None,
+                turn: None,
                 handler: RouteHandler::new(async |query| match query.as_str() {
                     "name=a" => AdminResponse::Json("{}".to_owned()),
                     other => AdminResponse::BadRequest(format!("what is {other:?}?")),
@@ -771,6 +775,7 @@ fn services() -> AdminServices {
                 access: RouteAccessLevel::Anyone,
                 named_tokens: NamedTokenAccess::Full,
                 method_hint: Some("Method not allowed\n"),
+                turn: None,
                 handler: RouteHandler::new(async |_| AdminResponse::Json("{}\n".to_owned())),
             },
         ],

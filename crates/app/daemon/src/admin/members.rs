@@ -18,6 +18,7 @@ pub(super) fn route(clusters: ActiveClusters) -> AdminRoute {
         access: RouteAccessLevel::Readers,
         named_tokens: NamedTokenAccess::Full,
         method_hint: None,
+        turn: None,
         handler: RouteHandler::new(move |query| {
             let members = if fields::read_or_default::<MembersQuery>(&query).absent {
                 clusters.hosts()

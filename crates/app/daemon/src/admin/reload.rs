@@ -48,6 +48,7 @@ pub(super) fn route(requests: &mpsc::Sender<ReloadRequest>) -> AdminRoute {
         access: RouteAccessLevel::Owner,
         named_tokens: NamedTokenAccess::Full,
         method_hint: None,
+        turn: None,
         handler: handler(requests, async |requests, request| {
             reload(&requests, form_field(&request.query, "file")).await
         }),

@@ -19,6 +19,7 @@ pub(super) fn route() -> AdminRoute {
         access: RouteAccessLevel::Anyone,
         named_tokens: NamedTokenAccess::Full,
         method_hint: Some("Method not allowed\n"),
+        turn: None,
         handler: RouteHandler::new(|_| ready(AdminResponse::Json(document()))),
     }
 }

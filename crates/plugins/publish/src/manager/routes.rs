@@ -19,6 +19,7 @@ pub fn routes(publishers: &PublisherManager, readiness: &Readiness) -> Vec<Admin
         access,
         named_tokens: NamedTokenAccess::Full,
         method_hint: None,
+        turn: None,
         handler,
     };
     let readiness = readiness.clone();
