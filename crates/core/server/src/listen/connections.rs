@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use portolan_metrics::gauge_value;
 use tokio_util::sync::CancellationToken;
 
-use crate::{ClientLimits, ListenAddr, ServerMetrics};
+use crate::{ClientLimits, ListenAddr, ServerMetrics, Transport};
 
 /// The open connections of all listeners. Evicts connections to enforce the limits on count and
 /// memory.
@@ -52,6 +52,23 @@ pub(crate) struct ConnectionQuota {
     /// Whether this server terminates TLS for the connection.
     pub(crate) is_encrypted: bool,
 }
+
+impl ConnectionQuota {
+    /// Returns the estimated memory of the connection if it is encrypted, and otherwise zero.
+    fn encrypted_octets(self) -> usize {
+        match self.listener.transport() {
+            _ if !self.is_encrypted => 0,
+            Transport::Quic => QUIC_OCTETS,
+            _ => TLS_OCTETS,
+        }
+    }
+}
+
+/// The estimated memory of an idle connection over TLS or HTTPS.
+const TLS_OCTETS: usize = 32 << 10;
+
+/// The estimated memory of an idle connection over QUIC.
+const QUIC_OCTETS: usize = 72 << 10;
 
 /// Counters of the bytes buffered for one connection or for all of them.
 #[derive(Debug, Default)]
@@ -140,7 +157,7 @@ impl ConnectionRegistry {
             self.evict_if_full(open, limits.encrypted_per_client, |other| {
                 other.client == client && is_encrypted(other)
             });
-            self.evict_if_full(open, limits.encrypted, is_encrypted);
+            self.make_room_for_encrypted(open, quota.encrypted_octets());
         }
         self.evict_if_full(open, limits.connections_per_client, |other| {
             other.client == client
@@ -158,6 +175,21 @@ impl ConnectionRegistry {
             },
         );
         self.update_gauge(open);
+    }
+
+    /// Closes the longest-idle encrypted connections until one more of `octets` fits into their memory.
+    fn make_room_for_encrypted(&self, open: &mut BTreeMap<u64, ConnectionEntry>, octets: usize) {
+        let octets_of =
+            |entry: &ConnectionEntry| entry.quota.map_or(0, ConnectionQuota::encrypted_octets);
+        let mut needed = octets + open.values().map(octets_of).sum::<usize>();
+        while needed > self.limits.encrypted_octets
+            && let Some(id) = longest_idle(open.iter().filter(|(_, other)| octets_of(other) > 0))
+            && let Some(victim) = open.remove(&id)
+        {
+            needed -= octets_of(&victim);
+            victim.close.cancel();
+            self.families.evicted.inc();
+        }
     }
 
     /// Closes the longest-idle connection that matches `in_group` if the group already has `max`

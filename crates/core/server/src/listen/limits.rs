@@ -25,8 +25,9 @@ pub struct ClientLimits {
     pub connections: usize,
     /// The maximum number of open TCP connections of one client address. Default 256.
     pub connections_per_client: usize,
-    /// The maximum number of encrypted connections. Default 1,024, less if memory is scarce.
-    pub encrypted: usize,
+    /// The maximum estimated memory of all encrypted connections. By default, only `connections`
+    /// limits them.
+    pub encrypted_octets: usize,
     /// The maximum number of encrypted connections of one client address. Default 32.
     pub encrypted_per_client: usize,
     /// The maximum number of queries in progress on one TCP connection. Reading pauses at the
@@ -62,7 +63,7 @@ impl Default for ClientLimits {
             pending_grace: Duration::from_millis(500),
             connections: 1024,
             connections_per_client: 256,
-            encrypted: 1024,
+            encrypted_octets: usize::MAX,
             encrypted_per_client: 32,
             pipelined: 128,
             unsent: 4 << 20,
@@ -118,7 +119,7 @@ impl ClientLimits {
         Self {
             pending: self.pending.min(pending),
             pending_per_client: self.pending_per_client.min(pending / 2),
-            encrypted: self.encrypted.min(share(octets / 3 / ENCRYPTED_OCTETS)),
+            encrypted_octets: self.encrypted_octets.min(share(octets / 3)),
             unsent: self.unsent.min(share(octets / 8)),
             unfinished: self.unfinished.min(share(octets / 32)),
             ..self
@@ -133,9 +134,6 @@ const DEFAULT_MAX_PENDING: usize = 1024;
 /// The estimated memory of a query whose upstreams do not respond: one socket per attempt,
 /// including kernel memory.
 const PENDING_OCTETS: u64 = 32 * 1024;
-
-/// The estimated memory of an idle encrypted connection.
-const ENCRYPTED_OCTETS: u64 = 32 * 1024;
 
 /// The lowest limit on queries waiting for upstreams, however little memory there is.
 const MIN_PENDING: usize = 64;
@@ -152,7 +150,7 @@ mod tests {
         let small = default.within_memory(50 << 20);
         assert_eq!((small.pending, small.pending_per_client), (400, 200));
         assert_eq!((small.unsent, small.unfinished), (4 << 20, 1_638_400));
-        assert_eq!(small.encrypted, 533);
+        assert_eq!(small.encrypted_octets >> 20, 16);
         assert_eq!(small.connections, default.connections);
         assert_eq!(default.within_memory(0).pending, MIN_PENDING);
     }
