@@ -57,6 +57,8 @@ pub(crate) enum OmissionCause {
     TooComplex,
     /// The directive has too many names.
     TooManyNames,
+    /// This and later names do not fit into the memory limit of this many MiB.
+    NoMemory(u64),
 }
 
 /// The maximum number of omissions that are kept for one path.
@@ -162,6 +164,7 @@ impl OmissionCause {
             Self::Loop => "loop",
             Self::TooComplex => "includes",
             Self::TooManyNames => "names",
+            Self::NoMemory(_) => "memory",
         }
     }
 

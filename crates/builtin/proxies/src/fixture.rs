@@ -59,7 +59,11 @@ impl ProxyFixture {
     }
 
     pub(crate) async fn search(&self) -> SiteSearch {
-        self.reader().scan().await.unwrap().unwrap()
+        self.reader()
+            .scan(std::iter::empty())
+            .await
+            .unwrap()
+            .unwrap()
     }
 
     /// Returns the sorted names, and then each omission with its place, separated by spaces.

@@ -156,7 +156,11 @@ impl ProxyReader {
     }
 
     /// Reads the changed files, and reports their problems. Returns all sites, unless nothing has changed.
-    pub(crate) async fn scan(&mut self) -> Result<Option<SiteSearch>, FileTaskError> {
+    /// The names that are `served` already are never left out for lack of memory.
+    pub(crate) async fn scan(
+        &mut self,
+        served: impl Iterator<Item = &Name>,
+    ) -> Result<Option<SiteSearch>, FileTaskError> {
         if self.environment.scan().await? {
             Arc::make_mut(&mut self.tree).variables = self.environment.variables();
             self.monitor.forget();
@@ -181,7 +185,8 @@ impl ProxyReader {
         }
         self.is_first_scan = false;
 
-        if let Some(search) = &latest {
+        if let Some(search) = &mut latest {
+            search.limit_memory(&served.collect());
             self.reporter.report_omissions(&self.tree, search);
             if let Some((metrics, gauges)) = &self.metrics {
                 metrics.reloads.inc();

@@ -281,6 +281,13 @@ fn describe(cause: &OmissionCause, place: &Place) -> (ProblemKind, String, Strin
                 format!("Nest fewer than {MAX_DEPTH} includes, and repeat them less often.");
             return (FILE_TOO_LARGE, title, remedy);
         }
+        OmissionCause::NoMemory(limit_mib) => {
+            let title = format!("There is not enough memory for the new names from {place} on.");
+            let remedy = format!(
+                "Raise the memory limit of {limit_mib} MiB, or remove sites from the proxy."
+            );
+            return (FILE_TOO_LARGE, title, remedy);
+        }
         OmissionCause::TooManyNames => (
             FILE_TOO_LARGE,
             format!("Some names of {place} exceed the limit of {MAX_NAMES} names."),

@@ -141,6 +141,11 @@ impl SiteTable {
         self.sources.get(key)
     }
 
+    /// Iterates over the names of all sources, apart from the held ones.
+    pub(crate) fn active_names(&self) -> impl Iterator<Item = &Name> {
+        self.sources.values().flat_map(|names| &names.active)
+    }
+
     pub(crate) fn keys(&self) -> impl Iterator<Item = &SourceKey> {
         self.sources.keys()
     }

@@ -105,7 +105,7 @@ impl ProxyTask {
         &mut self,
         mut changed: BTreeSet<SourceKey>,
     ) -> Result<(), FileTaskError> {
-        if let Some(search) = self.reader.scan().await? {
+        if let Some(search) = self.reader.scan(self.table.active_names()).await? {
             let mut replaced = self.table.replace(&search.sites, clock::now());
             if !replaced.is_empty() || self.rows.is_fresh() {
                 let monitor = self.reader.monitor();

@@ -4,12 +4,13 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use portolan_memory::GrowthBudget;
 use portolan_proto::Name;
 
 use crate::MAX_NAMES;
 use crate::caddy::{self, CaddyFile};
 use crate::environment::EnvVariables;
-use crate::findings::{Findings, Omission, is_localhost};
+use crate::findings::{Findings, Omission, OmissionCause, is_localhost};
 use crate::includes::IncludeListing;
 use crate::layout::{Evidence, Layout};
 use crate::nginx::{self, NginxFile};
@@ -60,6 +61,9 @@ pub(crate) struct SiteSearch {
     /// The includes that each root needs.
     pub(crate) patterns: Vec<BTreeSet<PathBuf>>,
 }
+
+/// The most memory that a name takes from its search to the record table.
+const NAME_BYTES: usize = 1_700;
 
 impl ConfigTree {
     /// Finds the sites of all roots.
@@ -153,6 +157,31 @@ impl SiteSearch {
         self.sites
             .extend(sites.filter(|site| !found.contains(&site.name)).cloned());
         self.limit_names();
+    }
+
+    /// Drops the sites of the new names that do not fit into the memory. `served` are the names that
+    /// have fitted so far.
+    pub(crate) fn limit_memory(&mut self, served: &HashSet<&Name>) {
+        let mut budget = GrowthBudget::new(served.len() * NAME_BYTES);
+        let mut added = HashSet::new();
+        let mut refusal = None;
+        self.sites.retain(|site| {
+            if served.contains(&site.name) || added.contains(&site.name) {
+                return true;
+            }
+            if let Err(error) = budget.spend(NAME_BYTES) {
+                refusal.get_or_insert_with(|| Omission {
+                    cause: OmissionCause::NoMemory(error.limit_mib),
+                    place: site.place.clone(),
+                });
+                return false;
+            }
+            added.insert(site.name.clone())
+        });
+        if let Some(refusal) = refusal {
+            self.omissions.insert(refusal);
+            self.limit_names();
+        }
     }
 
     /// Drops the sites of the names beyond the first [`MAX_NAMES`].

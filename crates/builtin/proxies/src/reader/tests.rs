@@ -130,7 +130,7 @@ async fn a_broken_version_of_a_config_map_keeps_the_names() {
     scan(&mut reader).await;
     fs::remove_file(fixture.path("..data")).unwrap();
     fixture.write("..data", "-> ..v2");
-    assert!(reader.scan().await.unwrap().is_none());
+    assert!(reader.scan(std::iter::empty()).await.unwrap().is_none());
     assert_eq!(reader.broken().len(), 1);
 }
 
@@ -207,7 +207,7 @@ async fn a_path_that_is_missing_keeps_its_names_and_is_reported() {
     let mut reader = fixture.reader();
     scan(&mut reader).await;
     fs::rename(fixture.path(""), fixture.path("../away")).unwrap();
-    assert!(reader.scan().await.unwrap().is_none());
+    assert!(reader.scan(std::iter::empty()).await.unwrap().is_none());
     assert_eq!(names(&reader.tree.search().sites), ["a"]);
     assert_eq!(fixture.problems(), [MISSING]);
 }
@@ -222,7 +222,7 @@ async fn no_other_file_is_opened_while_the_main_file_is_away() {
     let mut reader = fixture.reader();
     scan(&mut reader).await;
     fs::rename(fixture.path("Caddyfile"), fixture.path("Caddyfile~")).unwrap();
-    assert!(reader.scan().await.unwrap().is_none());
+    assert!(reader.scan(std::iter::empty()).await.unwrap().is_none());
     assert_eq!(fixture.problems(), [MISSING]);
 }
 
@@ -327,7 +327,7 @@ async fn names_beyond_the_limit_are_skipped() {
     let text = format!("server {{ server_name {} n0.x; }}", hosts.join(" "));
     let fixture = ProxyFixture::new(&[("a.conf", &text)]);
     let mut reader = fixture.reader();
-    let search = reader.scan().await.unwrap().unwrap();
+    let search = reader.scan(std::iter::empty()).await.unwrap().unwrap();
     assert_eq!((search.name_count, search.sites.len()), (100_000, 100_001));
     assert_eq!(
         fixture.problems(),
@@ -337,5 +337,13 @@ async fn names_beyond_the_limit_are_skipped() {
 
 /// Scans the files, and returns their names.
 async fn scan(reader: &mut ProxyReader) -> String {
-    names(&reader.scan().await.unwrap().expect("a change").sites).join(" ")
+    names(
+        &reader
+            .scan(std::iter::empty())
+            .await
+            .unwrap()
+            .expect("a change")
+            .sites,
+    )
+    .join(" ")
 }

@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap, HashSet};
+use std::rc::Rc;
 
 use portolan_gotemplate::{Template, TemplateError, UnresolvedValue, UnresolvedValues, is_marker};
 use portolan_proto::Name;
@@ -53,7 +54,7 @@ pub(crate) struct SkippedTraefikRouter {
 }
 
 /// The reason why a Traefik router is skipped, wholly or in part.
-#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum TraefikRouterError {
     /// The router's rule cannot be parsed.
     #[error("{0}")]
@@ -125,6 +126,8 @@ pub(crate) fn parse_for(
         lines,
         seen: HashMap::new(),
         rules: HashSet::new(),
+        outcomes: HashMap::new(),
+        misplaced_rules: HashMap::new(),
         sought,
     };
     for gap in rendered.gaps.iter() {
@@ -150,50 +153,93 @@ struct TraefikRouterCollector<'g> {
     /// The index of each name in `parsed`.
     seen: HashMap<Name, usize>,
     rules: HashSet<String>,
+    /// The outcome of each text of a rule, by its [`RuleKey`]. Thousands of aliases may share one.
+    outcomes: HashMap<RuleKey, Rc<RuleOutcome<'g>>>,
+    /// Whether each misplaced rule is among the `rules`, by the place of its text.
+    misplaced_rules: HashMap<*const str, bool>,
     /// The name whose router is searched for, if any.
     sought: Option<&'g Name>,
 }
 
-impl TraefikRouterCollector<'_> {
-    /// Parses the rule of a router, and collects its names or its error.
+/// The place of a rule's text in the parsed document, and the port of a router that has it.
+type RuleKey = (*const str, Option<u16>);
+
+/// What remains to be done for each router, once the names of its rule have been collected.
+enum RuleOutcome<'g> {
+    /// The rule has a part of the template that could not be rendered.
+    Gap(&'g UnresolvedValue),
+    Errors(Vec<TraefikRouterError>),
+}
+
+impl<'g> TraefikRouterCollector<'g> {
+    /// Collects the names or the errors of a router.
     fn router(&mut self, router: &str, rule: &str, port: Option<SitePort>) {
+        let key = (std::ptr::from_ref(rule), port.map(|port| port.number));
+        let known = self.outcomes.get(&key).cloned();
+        let outcome = known.unwrap_or_else(|| Rc::new(self.collect_names(router, rule, port)));
+        match &*outcome {
+            RuleOutcome::Gap(gap) => self.skip(router, gap),
+            RuleOutcome::Errors(errors) => {
+                let reported = errors.len().min(MAX_REPORTED);
+                for error in &errors[..reported] {
+                    self.report(router, error.clone());
+                }
+                self.parsed.bad_count += errors.len() - reported;
+            }
+        }
+        self.outcomes.insert(key, outcome);
+    }
+
+    /// Parses a rule, and adds its names.
+    fn collect_names(
+        &mut self,
+        router: &str,
+        rule: &str,
+        port: Option<SitePort>,
+    ) -> RuleOutcome<'g> {
         self.rules.insert(rule.to_owned());
         if let Some(gap) = self.gaps.first_in(rule) {
-            let routers = match gap {
-                UnresolvedValue::Unset(variable) => {
-                    self.parsed.missing_variables.entry(excerpt(variable))
-                }
-                UnresolvedValue::Unknown(function) => {
-                    self.parsed.unknown_functions.entry(excerpt(function))
-                }
-            };
-            let named = self
-                .parsed
-                .skipped_routers
-                .entry(routers.key().clone())
-                .or_default();
-            if named.len() < MAX_REPORTED {
-                named.push(excerpt(router));
-            }
-            *routers.or_default() += 1;
-            self.parsed.bad_count += 1;
-            return;
+            return RuleOutcome::Gap(gap);
         }
-        match RouterRule::parse(rule) {
-            Ok(rule) => {
-                self.parsed.has_pattern |= rule.has_pattern;
-                for name in rule.names {
-                    if self.sought == Some(&name) {
-                        self.parsed.found.get_or_insert_with(|| excerpt(router));
-                    }
-                    self.add_name(name, router, port);
-                }
-                for bad in rule.bad_names {
-                    self.report(router, TraefikRouterError::Name(bad));
-                }
+        let rule = match RouterRule::parse(rule) {
+            Ok(rule) => rule,
+            Err(error) => return RuleOutcome::Errors(vec![error.into()]),
+        };
+        self.parsed.has_pattern |= rule.has_pattern;
+        for name in rule.names {
+            if self.sought == Some(&name) {
+                self.parsed.found.get_or_insert_with(|| excerpt(router));
             }
-            Err(error) => self.report(router, error.into()),
+            self.add_name(name, router, port);
         }
+        RuleOutcome::Errors(
+            rule.bad_names
+                .into_iter()
+                .map(TraefikRouterError::Name)
+                .collect(),
+        )
+    }
+
+    /// Counts a router whose rule has a `gap`.
+    fn skip(&mut self, router: &str, gap: &UnresolvedValue) {
+        let routers = match gap {
+            UnresolvedValue::Unset(variable) => {
+                self.parsed.missing_variables.entry(excerpt(variable))
+            }
+            UnresolvedValue::Unknown(function) => {
+                self.parsed.unknown_functions.entry(excerpt(function))
+            }
+        };
+        let named = self
+            .parsed
+            .skipped_routers
+            .entry(routers.key().clone())
+            .or_default();
+        if named.len() < MAX_REPORTED {
+            named.push(excerpt(router));
+        }
+        *routers.or_default() += 1;
+        self.parsed.bad_count += 1;
     }
 
     fn add_name(&mut self, name: Name, router: &str, port: Option<SitePort>) {
@@ -213,7 +259,14 @@ impl TraefikRouterCollector<'_> {
     /// Reports a router that is misplaced at or below the top-level `key`, where Traefik does not
     /// read it, unless it serves as a YAML anchor.
     fn misplaced(&mut self, key: &str, router: &str, rule: &str) {
-        if !key.starts_with("x-") && !key.starts_with('.') && !self.rules.contains(rule) {
+        if key.starts_with("x-") || key.starts_with('.') {
+            return;
+        }
+        let is_used = self
+            .misplaced_rules
+            .entry(std::ptr::from_ref(rule))
+            .or_insert_with(|| self.rules.contains(rule));
+        if !*is_used {
             self.report(router, TraefikRouterError::TopLevel(excerpt(key)));
         }
     }
@@ -275,6 +328,7 @@ fn has_yaml_tls(document: &YamlDocument<'_>, router: NodeId) -> bool {
     option("tls").is_some()
         || entry_points
             .iter()
+            .take(MAX_ENTRY_POINTS)
             .filter_map(|entry_point| document.text(*entry_point))
             .any(|entry_point| HTTPS_ENTRY_POINTS.contains(&entry_point))
 }
@@ -380,6 +434,9 @@ fn excerpt(text: &str) -> String {
 
 /// The top-level sections whose routers have host names.
 const SECTIONS: [&str; 2] = ["http", "tcp"];
+
+/// The number of a router's entry points that decide the scheme of its link. Aliases may repeat the list.
+const MAX_ENTRY_POINTS: usize = 64;
 
 /// The maximum number of bad routers that are reported individually.
 pub(crate) const MAX_REPORTED: usize = 10;
