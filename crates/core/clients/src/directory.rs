@@ -9,6 +9,7 @@ use portolan_runtime::clock::now;
 use portolan_server::{ClientLookup, DnsRequest, QueryEvent, QueryLog};
 
 use crate::configured::ConfiguredClients;
+use crate::containers::{ContainerNames, HostContainers};
 use crate::directive::{ClientNameRule, ClientSettings};
 use crate::identity::{ClientIdentity, ClientNameSource};
 use crate::name::ClientName;
@@ -120,7 +121,7 @@ impl ClientDirectory {
             });
         let identity = seen.copied().or_else(|| {
             let configured = snapshot.configured.sample_address(name).into_iter();
-            let containers = snapshot.containers.keys().copied();
+            let containers = snapshot.containers.addresses();
             configured
                 .chain(containers)
                 .map(|address| self.by_address(address))
@@ -145,8 +146,7 @@ impl ClientDirectory {
         seen.sort_unstable_by_key(|client| client.address);
         let others = snapshot
             .containers
-            .keys()
-            .copied()
+            .addresses()
             .chain(snapshot.configured.sample_addresses())
             .filter(|address| !snapshot.clients.contains_key(address));
         seen.extend(others.map(|address| snapshot.identify(ClientOrigin { address, mac: None })));
@@ -186,10 +186,10 @@ impl ClientDirectory {
         self.0.tracker().table.awaits_containers = true;
     }
 
-    /// Replaces the addresses and names of this host's containers.
-    pub fn set_containers(&self, containers: impl IntoIterator<Item = (IpAddr, ClientName)>) {
+    /// Replaces the containers of this host's engines, of which the first takes precedence.
+    pub fn set_containers(&self, engines: Vec<ContainerNames>) {
         let mut tracker = self.0.tracker();
-        tracker.table.containers = Arc::new(containers.into_iter().collect());
+        tracker.table.containers = HostContainers(engines.into());
         tracker.table.awaits_containers = false;
         self.0.wake.notify_one();
     }
@@ -240,7 +240,7 @@ impl ClientDirectory {
             configured,
             clients: naming.clients,
             roles: naming.roles,
-            containers: Arc::clone(&tracker.table.containers),
+            containers: tracker.table.containers.clone(),
             links: Arc::clone(&tracker.table.host.links),
             is_maintained: tracker.sources.is_some(),
         }));

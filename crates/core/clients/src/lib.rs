@@ -30,6 +30,7 @@
 
 mod activity;
 mod configured;
+mod containers;
 mod devices;
 pub mod directive;
 mod directory;
@@ -44,6 +45,7 @@ mod pattern;
 mod problems;
 mod restricted;
 mod reverse;
+mod roles;
 mod routes;
 mod sightings;
 mod snapshot;
@@ -51,6 +53,7 @@ mod table;
 mod task;
 mod tracker;
 
+pub use containers::ContainerNames;
 pub use devices::DeviceAddresses;
 pub use directive::{ClientNameRule, ClientSettings};
 pub use directory::{ClientDirectory, NamedClient};

@@ -177,7 +177,7 @@ impl RestrictedDevices {
             .iter()
             .filter(|sighting| sighting.mac.is_some() && self.time < sighting.last + DAY)
             .partition(|sighting| {
-                naming.role_of(sighting.address) != ClientRole::Device
+                naming.roles.of(sighting.address) != ClientRole::Device
                     || sighting.client(table).name.is_some()
             });
         let known: BTreeSet<_> = known.iter().map(|sighting| sighting.mac).collect();

@@ -147,9 +147,9 @@ impl Sighting {
         {
             return client.with_name(name, source);
         }
-        match table.containers.get(&self.address) {
+        match table.containers.get(self.address) {
             Some(name) if client.name.is_none() => {
-                client.with_name(*name, ClientNameSource::Container)
+                client.with_name(name, ClientNameSource::Container)
             }
             _ => client,
         }

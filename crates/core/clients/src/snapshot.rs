@@ -1,17 +1,17 @@
 //! The immutable map from address to client that workers read.
 
-use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
 use foldhash::HashMap;
 
 use crate::configured::ConfiguredClients;
+use crate::containers::HostContainers;
 use crate::identity::{ClientIdentity, ClientNameSource, ClientRole};
 use crate::links::HostLinks;
 use crate::mac::MacAddress;
-use crate::name::ClientName;
 use crate::origin::ClientOrigin;
+use crate::roles::ClientRoles;
 
 /// The clients that were known at one moment.
 #[derive(Debug, Default)]
@@ -19,10 +19,9 @@ pub(crate) struct ClientSnapshot {
     pub(crate) configured: Arc<ConfiguredClients>,
     pub(crate) clients: HashMap<IpAddr, ClientIdentity>,
     /// The names of this host's containers, which apply to their first queries too.
-    pub(crate) containers: Arc<BTreeMap<IpAddr, ClientName>>,
+    pub(crate) containers: HostContainers,
     pub(crate) links: Arc<HostLinks>,
-    /// The addresses of the routers and the servers.
-    pub(crate) roles: HashMap<IpAddr, ClientRole>,
+    pub(crate) roles: ClientRoles,
     /// Whether a task looks up new addresses.
     pub(crate) is_maintained: bool,
 }
@@ -38,8 +37,8 @@ impl KnownClients {
         self.0
             .clients
             .keys()
-            .chain(self.0.containers.keys())
             .copied()
+            .chain(self.0.containers.addresses())
             .chain(self.0.configured.sample_addresses())
             .map(|address| (address, self.identify(address, None).mac))
     }
@@ -65,25 +64,26 @@ impl ClientSnapshot {
         client.is_pending
             && client.mac.is_none()
             && self.links.has_neighbor(client.address)
-            && !self.containers.contains_key(&client.address)
+            && !self.containers.contains(client.address)
     }
 
     fn identify_unknown(&self, ClientOrigin { address, mac }: ClientOrigin) -> ClientIdentity {
         // A forwarder that sends only a MAC address gives no address to look up.
         let has_no_address = mac.is_some() && self.configured.is_forwarder(address);
         let is_final = has_no_address || self.configured.is_placeholder(address);
-        let role = match self.roles.get(&address) {
-            Some(role) if !has_no_address => *role,
-            _ => ClientRole::default(),
+        let role = if has_no_address {
+            ClientRole::default()
+        } else {
+            self.roles.of(address)
         };
         let client = ClientIdentity {
             is_pending: self.is_maintained && !is_final,
             role,
             ..self.configured.identify(address, mac)
         };
-        match self.containers.get(&address) {
+        match self.containers.get(address) {
             Some(name) if client.name.is_none() && !has_no_address => {
-                client.with_name(*name, ClientNameSource::Container)
+                client.with_name(name, ClientNameSource::Container)
             }
             _ => client,
         }

@@ -15,6 +15,7 @@ use std::time::{Duration, Instant};
 
 use self::address::{LocalReverseResult, MIN_NAME_TTL, TrackedAddress, UpstreamReverseResult};
 use crate::configured::ConfiguredClients;
+use crate::containers::HostContainers;
 use crate::links::HostLinks;
 use crate::mac::MacAddress;
 use crate::name::ClientName;
@@ -26,7 +27,7 @@ use crate::origin::ClientOrigin;
 pub(crate) struct ClientTable {
     pub(crate) configured: Arc<ConfiguredClients>,
     /// The names of this host's containers.
-    pub(crate) containers: Arc<BTreeMap<IpAddr, ClientName>>,
+    pub(crate) containers: HostContainers,
     /// Whether `containers` is about to be replaced.
     pub(crate) awaits_containers: bool,
     pub(crate) host: HostNetworkState,
@@ -196,8 +197,8 @@ impl ClientTable {
         self.host
             .addresses
             .iter()
-            .chain(self.containers.keys())
             .copied()
+            .chain(self.containers.addresses())
     }
 
     fn add_other_addresses(&mut self, untracked: &[(IpAddr, MacAddress)], now: Instant) {

@@ -185,7 +185,7 @@ impl ClientTracker {
             configured: Arc::clone(&table.configured),
             clients: naming.clients,
             roles: naming.roles,
-            containers: Arc::clone(&table.containers),
+            containers: table.containers.clone(),
             is_maintained: self.sources.is_some(),
         };
         update
@@ -248,8 +248,15 @@ impl ClientTracker {
 /// Returns the router's share of the recent queries that no server has sent, or 0 if it has sent few.
 fn router_percent(naming: &ClientNaming, activity: &ClientActivity) -> usize {
     let [router, servers] = [ClientRole::Router, ClientRole::Server].map(|wanted| {
-        let addresses = naming.roles.iter().filter(|(_, role)| **role == wanted);
-        activity.sampled_queries_from(addresses.map(|(address, _)| *address))
+        // Of the containers, only those that have sent a query can be in the sample.
+        let addresses = naming
+            .roles
+            .listed
+            .keys()
+            .chain(naming.clients.keys())
+            .copied();
+        activity
+            .sampled_queries_from(addresses.filter(|address| naming.roles.of(*address) == wanted))
     });
     match router {
         ..MIN_ROUTER_QUERIES => 0,

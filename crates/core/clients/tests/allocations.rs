@@ -41,7 +41,8 @@ async fn identifying_a_client_allocates_nothing() {
     };
     let directory = ClientDirectory::default();
     let task = directory.start(&settings, sources);
-    directory.set_containers([([192, 0, 2, 7].into(), ClientName::parse("app").unwrap())]);
+    let container = ([192, 0, 2, 7].into(), ClientName::parse("app").unwrap());
+    directory.set_containers(vec![[container].into_iter().collect()]);
     let query = Query::read(MESSAGE).unwrap();
     let forwarded = DnsRequest {
         query: &query,

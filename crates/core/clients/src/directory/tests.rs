@@ -98,7 +98,12 @@ fn only_an_unknown_neighbor_is_waited_for() {
             .map(|it| (it.address, it))
             .into_iter()
             .collect(),
-        containers: Arc::new([(address(4), ClientName::parse("app").unwrap())].into()),
+        containers: HostContainers(
+            [[(address(4), ClientName::parse("app").unwrap())]
+                .into_iter()
+                .collect()]
+            .into(),
+        ),
         links: Arc::new(links),
         is_maintained: true,
         ..ClientSnapshot::default()

@@ -12,13 +12,13 @@ use super::{ClientTable, is_active};
 use crate::identity::{ClientIdentity, ClientNameSource, ClientRole};
 use crate::mac::MacAddress;
 use crate::name::ClientName;
+use crate::roles::ClientRoles;
 
 /// The result of naming all addresses.
 #[derive(Debug, Default)]
 pub(crate) struct ClientNaming {
     pub(crate) clients: HashMap<IpAddr, ClientIdentity>,
-    /// The addresses of the routers and the servers.
-    pub(crate) roles: HashMap<IpAddr, ClientRole>,
+    pub(crate) roles: ClientRoles,
     /// The addresses to look up at upstreams, most urgent first.
     pub(crate) lookups: Vec<IpAddr>,
     /// The age of the youngest address that is pending for a limited time, if there is one.
@@ -55,26 +55,13 @@ const MAX_PENDING_TIME: Duration = Duration::from_secs(2);
 /// others with the same MAC address send queries.
 const FORMER_ADDRESS_TIME: Duration = Duration::from_hours(1);
 
-impl ClientNaming {
-    pub(crate) fn role_of(&self, address: IpAddr) -> ClientRole {
-        self.roles.get(&address).copied().unwrap_or_default()
-    }
-}
-
 impl ClientTable {
     pub(crate) fn name_clients(&self, now: Instant) -> ClientNaming {
         let devices = self.devices(now);
-        let mut naming = ClientNaming::default();
-        let servers = self.own_addresses().chain(self.members.iter().copied());
-        naming
-            .roles
-            .extend(servers.map(|address| (address, ClientRole::Server)));
-        // A member that is the router too may pass on the queries of devices.
-        let routers = self.host.gateways.iter().chain(&self.router_ipv6);
-        naming
-            .roles
-            .extend(routers.map(|address| (*address, ClientRole::Router)));
-
+        let mut naming = ClientNaming {
+            roles: self.roles(),
+            ..ClientNaming::default()
+        };
         for (mac, device) in devices.iter().filter(|(_, device)| device.is_shared) {
             let second_unnamed = device
                 .ipv4
@@ -101,7 +88,7 @@ impl ClientTable {
             let mut client = self
                 .inherit_restriction(own, device)
                 .unwrap_or_else(|| inherit_name(own, device));
-            client.role = naming.role_of(*address);
+            client.role = naming.roles.of(*address);
             client.is_mac_shared = device.is_shared;
             client.device_ipv4 = if address.is_ipv6() && device.ipv4.len() == 1 {
                 device.ipv4.first().copied()
@@ -149,6 +136,19 @@ impl ClientTable {
         naming
     }
 
+    fn roles(&self) -> ClientRoles {
+        let servers = self.host.addresses.iter().chain(&self.members);
+        // A member that is the router too may pass on the queries of devices.
+        let routers = self.host.gateways.iter().chain(&self.router_ipv6);
+        ClientRoles {
+            listed: servers
+                .map(|address| (*address, ClientRole::Server))
+                .chain(routers.map(|address| (*address, ClientRole::Router)))
+                .collect(),
+            containers: self.containers.clone(),
+        }
+    }
+
     /// Names an address without regard to the names of the device's other addresses.
     fn own_identity(
         &self,
@@ -164,9 +164,9 @@ impl ClientTable {
                 return client.with_name(name, source);
             }
         }
-        let (name, source) = match (self.containers.get(&address), tracked.local) {
+        let (name, source) = match (self.containers.get(address), tracked.local) {
             _ if client.name.is_some() => return client,
-            (Some(name), _) => (Some(*name), ClientNameSource::Container),
+            (Some(name), _) => (Some(name), ClientNameSource::Container),
             (_, Some(LocalReverseResult::Named(name))) => {
                 (Some(name), ClientNameSource::LocalRecord)
             }

@@ -135,7 +135,8 @@ fn the_first_source_that_has_a_name_wins() {
         .table
         .update_local_names(true, |_| LocalReverseResult::Named(name("local")));
     assert_eq!(network.client(IPV4).to_string(), "local");
-    network.table.containers = Arc::new([(ip(IPV4), name("container"))].into());
+    network.table.containers =
+        HostContainers([[(ip(IPV4), name("container"))].into_iter().collect()].into());
     assert_eq!(network.client(IPV4).to_string(), "container");
     network.table.configured = Arc::new(ConfiguredClients::new(
         &ClientSettings {
