@@ -7,7 +7,7 @@ pub(crate) mod network;
 pub(crate) mod ports;
 pub(crate) mod variables;
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -254,6 +254,13 @@ impl ContainerFacts {
         }
     }
 
+    /// Iterates over the TCP ports of the host that it takes when it runs, as far as they are known.
+    pub(crate) fn taken_ports(&self) -> impl Iterator<Item = SocketAddr> {
+        ports::tcp_bindings(&self.ports)
+            .into_iter()
+            .chain(self.bindings.iter().flatten().copied())
+    }
+
     /// Marks the container as running, and discards its previous health status.
     pub(crate) fn start(&mut self) {
         self.process = ProcessState::Running;
@@ -368,6 +375,15 @@ pub(crate) fn bounded_labels(mut labels: Labels) -> Arc<Labels> {
             .collect();
     }
     Arc::new(labels)
+}
+
+/// Adds an ID to a set, or removes it.
+pub(crate) fn set_membership(set: &mut BTreeSet<ContainerId>, id: &ContainerId, is_member: bool) {
+    if is_member {
+        set.insert(Arc::clone(id));
+    } else {
+        set.remove(id);
+    }
 }
 
 /// Returns the short form of a container's ID.

@@ -5,11 +5,14 @@
 //! come out. It does no I/O and reads no clock.
 
 pub(crate) mod actions;
+pub(crate) mod admission;
 mod clashes;
 pub(crate) mod faults;
 mod images;
 mod index;
 mod judging;
+mod name_index;
+mod network_index;
 mod stopped;
 #[cfg(test)]
 mod tests;
@@ -21,11 +24,15 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
+use portolan_proto::Name;
 use portolan_table::LoadState;
 
 use self::actions::ContainerInventoryActions;
+use self::admission::MemoryRefusal;
 use self::clashes::NameClashDetector;
 use self::index::VerdictIndex;
+use self::name_index::NameIndex;
+use self::network_index::NetworkIndex;
 use self::totals::InventoryTotals;
 use self::unused_networks::UnusedNetworks;
 use crate::config::DockerConfig;
@@ -36,7 +43,7 @@ use crate::engine::requests::stopped_lists::StoppedListState;
 use crate::facts::event::ContainerEvent;
 use crate::facts::{ContainerFacts, ContainerId, ContainerInspectResult, WorkloadKind};
 use crate::naming::labels::HealthCheckLabel;
-use crate::snapshot::EngineSnapshot;
+use crate::snapshot::{EngineAddresses, EngineSnapshot, PortSelection};
 use crate::source::probe_policy::HealthProbePolicy;
 use crate::verdict::hold::{EngineAbsence, Hold};
 use crate::verdict::location::HostState;
@@ -60,6 +67,12 @@ pub(crate) struct ContainerInventory {
     best_stopped_list: StoppedListState,
     is_away: bool,
     index: VerdictIndex,
+    by_name: NameIndex,
+    by_network: NetworkIndex,
+    /// The first running container that did not fit into the memory since the last list began.
+    pub(crate) refused_running: Option<MemoryRefusal>,
+    /// The first stopped container that did not fit since the last list of all of them began.
+    pub(crate) refused_stopped: Option<MemoryRefusal>,
     pub(crate) totals: InventoryTotals,
     clashes: NameClashDetector,
     unused_networks: UnusedNetworks,
@@ -84,6 +97,10 @@ impl ContainerInventory {
             best_stopped_list: StoppedListState::default(),
             is_away: false,
             index: VerdictIndex::default(),
+            by_name: NameIndex::default(),
+            by_network: NetworkIndex::default(),
+            refused_running: None,
+            refused_stopped: None,
             totals: InventoryTotals::default(),
             clashes: NameClashDetector::default(),
         }
@@ -160,6 +177,9 @@ impl ContainerInventory {
         event: ContainerEvent,
         now: Instant,
     ) -> ContainerInventoryActions {
+        if !self.admits_event(&event) {
+            return ContainerInventoryActions::default();
+        }
         let update = self.mirror.handle_event(event, now);
         self.judge_changed(update, now)
     }
@@ -291,16 +311,60 @@ impl ContainerInventory {
         update.changed.extend(self.index.due(now).cloned());
         let actions = self.judge_changed(update, now);
         if let Some(derived) = &self.config.derived {
-            self.clashes.find(now, derived, self.verdicts.values());
+            let holders = |name: &Name| holders_of(name, &self.by_name, &self.verdicts).collect();
+            self.clashes.find(now, derived, holders);
         }
         actions
     }
 
     /// Returns the current verdicts, for readers in other tasks.
     pub(crate) fn snapshot(&self) -> EngineSnapshot {
+        self.snapshot_of(self.verdicts.values().cloned().collect())
+    }
+
+    /// Returns the verdicts of the selected containers only.
+    pub(crate) fn partial_snapshot(&self, selection: &PortSelection) -> EngineSnapshot {
+        let network = &self.by_network;
+        let with_ports = selection
+            .ports
+            .iter()
+            .flat_map(|port| network.with_port(*port));
+        let with_addresses = selection
+            .own_addresses
+            .iter()
+            .flat_map(|address| network.with_address(*address))
+            .map(|(id, _)| id);
+        let with_host_name = self
+            .verdicts
+            .range(Arc::clone(&selection.host_name)..)
+            .map(|(id, _)| id)
+            .take(1)
+            .filter(|id| id.starts_with(&*selection.host_name));
+        let ids: BTreeSet<_> = with_ports
+            .chain(with_addresses)
+            .chain(with_host_name)
+            .collect();
+        self.snapshot_of(
+            ids.into_iter()
+                .filter_map(|id| self.verdicts.get(id))
+                .cloned()
+                .collect(),
+        )
+    }
+
+    /// Returns the addresses of the running containers, or `None` while the first list is under way.
+    pub(crate) fn addresses(&self) -> Option<EngineAddresses> {
+        let is_listed = self.listed.contains(&WorkloadKind::Container);
+        (is_listed || self.is_away).then(|| EngineAddresses {
+            names: self.by_network.names.clone(),
+            is_pending: !self.is_away && !self.by_network.pending.is_empty(),
+        })
+    }
+
+    fn snapshot_of(&self, verdicts: Vec<Arc<Verdict>>) -> EngineSnapshot {
         EngineSnapshot {
             config: Arc::clone(&self.config),
-            verdicts: self.verdicts.values().cloned().collect(),
+            verdicts,
             lan_networks: self.host.lan_networks.clone(),
             is_listed: self.listed.contains(&WorkloadKind::Container),
             is_away: self.is_away,
@@ -373,6 +437,14 @@ impl ContainerInventory {
         }
     }
 
+    /// Brings all that is derived from the verdicts up to date, when `next` replaces `before`.
+    fn reindex(&mut self, before: &Verdict, next: &Verdict) {
+        self.index.replace(before, next);
+        self.by_name.replace(before, next);
+        self.by_network.replace(before, next);
+        self.totals.replace(before, next, &self.config);
+    }
+
     fn judge_where(
         &mut self,
         is_affected: impl Fn(&Verdict) -> bool,
@@ -395,4 +467,16 @@ impl ContainerInventory {
             .map(|verdict| Arc::clone(&verdict.id))
             .collect()
     }
+}
+
+/// Iterates over the verdicts with rows that may have a name.
+fn holders_of<'a>(
+    name: &Name,
+    index: &'a NameIndex,
+    verdicts: &'a BTreeMap<ContainerId, Arc<Verdict>>,
+) -> impl Iterator<Item = &'a Verdict> + use<'a> {
+    index
+        .candidates(name)
+        .filter_map(|id| verdicts.get(id))
+        .map(Arc::as_ref)
 }

@@ -42,7 +42,7 @@ pub use reports::linger::Linger;
 pub use reports::missing_name::MissingName;
 pub use reports::problems::DOCKER_AWAY;
 pub use reports::summary::{ContainerState, SummaryCache, WebPort, WorkloadSummary};
-pub use snapshot::{ContainerPort, EngineSnapshot};
+pub use snapshot::{ContainerPort, EngineAddresses, EngineSnapshot};
 pub use source::DockerHandle;
 pub use source::container_warning::warn_of_container_address;
 pub use source::failing_check::FailingContainerCheck;

@@ -3,13 +3,15 @@
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
+use portolan_clients::ContainerNames;
 use portolan_host_network::host_addresses;
+use portolan_table::{RecordRow, RecordSource};
 
 use crate::config::DockerConfig;
 use crate::facts::network::LanNetworks;
-use crate::facts::{ContainerFacts, SHORT_ID_LEN, ports};
+use crate::facts::{ContainerFacts, SHORT_ID_LEN};
 use crate::verdict::Verdict;
-use crate::verdict::rows::RowsBySource;
+use crate::verdict::rows::RowKind;
 
 /// The verdicts of the containers and services of one engine.
 #[derive(Debug)]
@@ -41,27 +43,50 @@ pub struct ContainerPort {
     pub is_running: bool,
 }
 
+/// The addresses of an engine's running containers.
+#[derive(Debug)]
+pub struct EngineAddresses {
+    /// The names by address. Containers on the host's network, or on that of another container, have none.
+    pub names: ContainerNames,
+    /// Whether a container has started whose addresses are not known yet.
+    pub is_pending: bool,
+}
+
+/// The containers that [`EngineSnapshot::ports`] needs: those that take certain ports, and those in which
+/// this process may run.
+#[derive(Debug)]
+pub(crate) struct PortSelection {
+    pub(crate) ports: Vec<u16>,
+    pub(crate) own_addresses: Vec<IpAddr>,
+    pub(crate) host_name: Arc<str>,
+}
+
+impl PortSelection {
+    pub(crate) fn new(ports: &[u16]) -> Self {
+        let host_name = nix::unistd::gethostname().unwrap_or_default();
+        Self {
+            ports: ports.to_vec(),
+            own_addresses: host_addresses().iter().map(|local| local.address).collect(),
+            host_name: host_name.to_string_lossy().into(),
+        }
+    }
+}
+
 impl EngineSnapshot {
     /// Returns whether the snapshot shows the engine's present state.
     pub fn is_current(&self) -> bool {
         self.is_listed && !self.is_away
     }
 
-    /// Returns whether a container has started whose addresses are not known yet.
-    pub fn awaits_addresses(&self) -> bool {
-        self.is_current() && self.containers().any(ContainerFacts::lacks_listed_facts)
-    }
-
-    /// Returns the addresses of the running containers with their names, or `None` while the first
-    /// list is under way. Containers on the host's network, or on that of another container, have none.
-    pub fn addresses(&self) -> Option<Vec<(IpAddr, Arc<str>)>> {
-        let named = self.containers().flat_map(|facts| {
+    /// Iterates over the addresses of the running containers, each with the container's name.
+    pub(crate) fn addresses(&self) -> impl Iterator<Item = (IpAddr, &str)> {
+        self.containers().flat_map(|facts| {
+            let name = &*facts.name;
             facts
                 .addresses()
                 .into_iter()
-                .map(|address| (address, Arc::clone(&facts.name)))
-        });
-        (self.is_listed || self.is_away).then(|| named.collect())
+                .map(move |address| (address, name))
+        })
     }
 
     /// Returns the ports that containers take from this process, as far as they are known.
@@ -71,10 +96,7 @@ impl EngineSnapshot {
         }
         let mut found = Vec::new();
         for facts in self.containers() {
-            let addresses = ports::tcp_bindings(&facts.ports)
-                .into_iter()
-                .chain(facts.bindings.iter().flatten().copied());
-            found.extend(addresses.map(|address| ContainerPort {
+            found.extend(facts.taken_ports().map(|address| ContainerPort {
                 address,
                 container: Arc::clone(&facts.name),
                 is_running: facts.is_alive(),
@@ -89,12 +111,17 @@ impl EngineSnapshot {
             .any(|facts| *facts.name == *name && (facts.is_running() || facts.bindings.is_some()))
     }
 
-    pub(crate) fn rows(&self) -> RowsBySource {
-        self.verdicts
-            .iter()
-            .flat_map(|verdict| verdict.updates(&self.config))
-            .map(|(kind, update)| ((kind, update.source), update.rows))
-            .collect()
+    /// Iterates over the rows of each container, first those of explicit names and then the derived ones.
+    pub(crate) fn rows(&self) -> impl Iterator<Item = ((RowKind, RecordSource), Vec<RecordRow>)> {
+        [RowKind::Explicit, RowKind::Derived]
+            .into_iter()
+            .flat_map(move |wanted| {
+                self.verdicts
+                    .iter()
+                    .flat_map(|verdict| verdict.updates(&self.config))
+                    .filter(move |(kind, _)| *kind == wanted)
+                    .map(|(kind, update)| ((kind, update.source), update.rows))
+            })
     }
 
     pub(crate) fn has_services(&self) -> bool {
@@ -109,8 +136,7 @@ impl EngineSnapshot {
     fn containers(&self) -> impl Iterator<Item = &ContainerFacts> {
         self.verdicts
             .iter()
-            .filter_map(|verdict| verdict.facts.as_deref())
-            .filter(|facts| facts.service.is_none())
+            .filter_map(|verdict| verdict.container_facts())
             .chain(&self.inspected)
     }
 

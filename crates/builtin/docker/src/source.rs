@@ -29,7 +29,7 @@ use crate::config::DockerConfig;
 use crate::engine::client::EngineClient;
 use crate::facts::{ContainerFacts, ContainerInspectResult};
 use crate::naming::names::covers;
-use crate::snapshot::EngineSnapshot;
+use crate::snapshot::{EngineAddresses, EngineSnapshot, PortSelection};
 use crate::verdict::Verdict;
 
 /// A handle to the task that keeps DNS records in sync with the containers of one engine.
@@ -97,7 +97,8 @@ impl DockerHandle {
 
     /// Returns what is known about the engine's containers, or `None` if the task has ended.
     pub async fn snapshot(&self) -> Option<EngineSnapshot> {
-        self.call(WatcherRequest::Snapshot).await
+        self.call(|reply| WatcherRequest::Snapshot(None, reply))
+            .await
     }
 
     /// Returns a current snapshot for explaining `name`. The mirror lacks the kinds of networks unless
@@ -120,10 +121,24 @@ impl DockerHandle {
         Some(snapshot)
     }
 
-    /// Returns a snapshot that includes the ports of the containers called `names`, if they exist. The
-    /// mirror lacks most of the stopped containers of an engine that has many.
-    pub async fn snapshot_with_ports_of(&self, names: &[String]) -> Option<EngineSnapshot> {
-        let mut snapshot = self.snapshot().await?;
+    /// Returns the addresses of the running containers, or `None` while the first list is under way or
+    /// if the task has ended. The cost does not grow with the number of containers.
+    pub async fn addresses(&self) -> Option<EngineAddresses> {
+        self.call(WatcherRequest::Addresses).await?
+    }
+
+    /// Returns a snapshot with the containers that take one of the TCP `ports`, and with the ports of
+    /// those called `names`, if they exist. The mirror lacks most of the stopped containers of an engine
+    /// that has many.
+    pub async fn snapshot_for_ports(
+        &self,
+        ports: &[u16],
+        names: &[String],
+    ) -> Option<EngineSnapshot> {
+        let selection = names.is_empty().then(|| PortSelection::new(ports));
+        let mut snapshot = self
+            .call(|reply| WatcherRequest::Snapshot(selection, reply))
+            .await?;
         for name in names {
             // Single inspections cannot complete a snapshot that may lack other ports too.
             if !snapshot.has_all_ports {

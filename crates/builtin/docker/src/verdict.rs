@@ -13,8 +13,8 @@ pub(crate) mod state;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use portolan_proto::Name;
-use portolan_table::{HoldReason, RecordPriority};
+use portolan_proto::{Name, Rdata};
+use portolan_table::{HoldReason, RecordPriority, RecordRow};
 
 use self::hold::Hold;
 use self::location::{ContainerAddressProblem, HostState, Location};
@@ -331,6 +331,21 @@ impl Verdict {
             is_overdue: false,
             ..self.clone()
         }
+    }
+
+    /// Returns the engine's facts, unless they are those of a service.
+    pub(crate) fn container_facts(&self) -> Option<&ContainerFacts> {
+        self.facts
+            .as_deref()
+            .filter(|facts| facts.service.is_none())
+    }
+
+    /// Iterates over the rows of the names that patterns give, without their reverse names.
+    pub(crate) fn derived_rows(&self) -> impl Iterator<Item = &RecordRow> {
+        self.served
+            .iter()
+            .flat_map(|served| &served.rows.derived)
+            .filter(|row| !matches!(row.rdata, Rdata::Ptr(_)))
     }
 
     /// Returns whether this container is about to start, and is called like `held` or has one of its

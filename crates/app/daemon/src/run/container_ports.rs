@@ -124,12 +124,14 @@ impl ReservedPorts {
             port.expires = expires;
         }
         self.is_known = false;
+        let numbers: Vec<_> = endpoints.iter().filter_map(AdminEndpoint::port).collect();
 
         loop {
             let is_booting = uptime().is_some_and(|time| time < ENGINE_BOOT_TIME);
             let time = now();
             let expired = self.containers_with_expired_ports(time);
-            let Some(mut listing) = list_ports(&engines, &expired, is_booting).await else {
+            let Some(mut listing) = list_ports(&engines, &numbers, &expired, is_booting).await
+            else {
                 return;
             };
             listing.ports.retain(|port| {
@@ -230,10 +232,11 @@ fn time_left_to_create_containers(engines: &[DockerHandle]) -> Duration {
     })
 }
 
-/// Asks all engines for the ports of their containers, including the `expired` ones. Returns `None`
-/// if the watcher of an engine has ended.
+/// Asks all engines for the containers that take a port with one of the `numbers`, including the
+/// `expired` ones. Returns `None` if the watcher of an engine has ended.
 async fn list_ports(
     engines: &[DockerHandle],
+    numbers: &[u16],
     expired: &[String],
     is_booting: bool,
 ) -> Option<PortListing> {
@@ -243,7 +246,7 @@ async fn list_ports(
         is_known: true,
     };
     for engine in engines {
-        let snapshot = engine.snapshot_with_ports_of(expired).await?;
+        let snapshot = engine.snapshot_for_ports(numbers, expired).await?;
         let stays_missing = snapshot.is_missing && !is_booting;
         listing.is_complete &= snapshot.has_all_ports;
         listing.is_known &= snapshot.has_all_ports || stays_missing;

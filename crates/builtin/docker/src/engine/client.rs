@@ -12,7 +12,7 @@ use std::time::Duration;
 use bollard::Docker;
 use bollard::errors::Error as BollardError;
 use bollard::models::ContainerSummary;
-use bollard::query_parameters::{EventsOptions, ListContainersOptions};
+use bollard::query_parameters::EventsOptions;
 use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use parking_lot::Mutex;
 use portolan_client::read_body;
@@ -166,14 +166,18 @@ impl EngineClient {
         Arc::clone(&self.subscribed)
     }
 
-    /// Lists the containers that are running, paused, restarting or created.
-    pub(crate) async fn list_live(&self) -> Result<Vec<ContainerFacts>, EngineError> {
-        let mut list = self.list_where("status", &LIVE_STATES).await;
+    /// Lists the containers that are running, paused, restarting or created, and for which `is_kept`
+    /// is true.
+    pub(crate) async fn list_live(
+        &self,
+        mut is_kept: impl FnMut(&ContainerFacts) -> bool,
+    ) -> Result<Vec<ContainerFacts>, EngineError> {
+        let mut list = self.list_where("status", &LIVE_STATES, &mut is_kept).await;
         for states in FALLBACK_STATES {
             if !list.as_ref().is_err_and(EngineError::is_from_engine) {
                 break;
             }
-            list = self.list_where("status", states).await;
+            list = self.list_where("status", states, &mut is_kept).await;
         }
         list
     }
@@ -189,15 +193,22 @@ impl EngineClient {
                 let client = self.clone();
                 async move {
                     let short_ids: Vec<&str> = ids.iter().map(|id| short_id(id)).collect();
-                    client.list_where("id", &short_ids).await
+                    client.list_where("id", &short_ids, |_| true).await
                 }
             })
     }
 
     /// Lists all containers, in batches.
     pub(crate) fn list_all(self) -> impl Stream<Item = Result<Vec<ContainerFacts>, EngineError>> {
+        self.read_list(ALL_CONTAINERS.to_owned())
+    }
+
+    fn read_list(
+        self,
+        target: String,
+    ) -> impl Stream<Item = Result<Vec<ContainerFacts>, EngineError>> {
         let connection = self.connection.clone();
-        stream::once(async move { connection.get(ALL_CONTAINERS).await })
+        stream::once(async move { connection.get(&target).await })
             .map_ok(|response| ContainerListReader::new(response.into_body()).into_batches())
             .try_flatten()
             .map_ok(move |summaries| self.convert_list(summaries))
@@ -208,16 +219,20 @@ impl EngineClient {
         &self,
         name: &str,
         values: &[&str],
+        mut is_kept: impl FnMut(&ContainerFacts) -> bool,
     ) -> Result<Vec<ContainerFacts>, EngineError> {
-        let options = ListContainersOptions {
-            all: true,
-            filters: Some(HashMap::from([filter(name, values)])),
-            ..ListContainersOptions::default()
-        };
-        let docker = self.docker();
-        let request = docker.list_containers(Some(options));
-        let summaries = complete(LIST_TIMEOUT, request, lenient::list).await?;
-        Ok(self.convert_list(summaries))
+        let filters = serde_json::to_string(&HashMap::from([filter(name, values)]))?;
+        let filters: String = form_urlencoded::byte_serialize(filters.as_bytes()).collect();
+        let list = self
+            .clone()
+            .read_list(format!("{ALL_CONTAINERS}&filters={filters}"))
+            .try_fold(Vec::new(), |mut list, batch| {
+                list.extend(batch.into_iter().filter(&mut is_kept));
+                ready(Ok(list))
+            });
+        timeout(LIST_TIMEOUT, list)
+            .await
+            .map_err(|_| EngineError::Timeout)?
     }
 
     fn convert_list(&self, summaries: Vec<ContainerSummary>) -> Vec<ContainerFacts> {
@@ -432,7 +447,7 @@ mod tests {
             );
             let tasks = Tasks::default();
             let client = client_of(header, &format!("[{container}]"), &tasks).await;
-            let listed = client.list_live().await.unwrap().remove(0);
+            let listed = client.list_live(|_| true).await.unwrap().remove(0);
             let client = client_of(header, &container, &tasks).await;
             let (ContainerInspectResult::Found(inspected), _) = client.inspect("c1").await else {
                 panic!("{container}")

@@ -15,6 +15,7 @@
 
 mod container;
 mod events;
+mod index;
 mod inspections;
 mod lists;
 mod pending_check;
@@ -26,6 +27,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use self::container::{InspectionState, MirroredContainer};
+use self::index::MirrorIndex;
 use self::lists::ListRequest;
 use self::refusals::RefusedInspectionBackoff;
 use self::stopped_lists::PendingStoppedList;
@@ -39,6 +41,7 @@ pub(crate) struct EngineMirror {
     /// The containers, including those that were removed since the last list.
     containers: BTreeMap<ContainerId, MirroredContainer>,
     services: BTreeMap<ContainerId, Arc<ContainerFacts>>,
+    index: MirrorIndex,
     pub(crate) lan_networks: LanNetworks,
     /// The running containers that share the network of another one.
     sharing: BTreeSet<ContainerId>,
@@ -145,9 +148,7 @@ impl EngineMirror {
 
     /// Returns whether the ports of a stopped container are still to be inspected.
     pub(crate) fn awaits_bindings(&self) -> bool {
-        self.containers
-            .values()
-            .any(|container| container.lacks_bindings(&container.facts, self.needs))
+        !self.index.lacking_bindings.is_empty()
     }
 
     pub(crate) fn retention_rank(&self, id: &str) -> Option<RetentionRank> {
@@ -169,6 +170,7 @@ impl EngineMirror {
             container.inspection = InspectionState::Idle;
             container.exited_at = None;
             container.is_stale |= self.needs.aliases;
+            self.index.update(container, self.needs);
         }
     }
 
@@ -210,6 +212,7 @@ impl EngineMirror {
         update
             .inspect
             .extend(container.update(facts, self.needs, now));
+        self.index.update(container, self.needs);
         if container.inspection == InspectionState::Deferred {
             let first = self.deferred.map_or(now, |period| period.first);
             self.deferred = Some(DeferralPeriod { first, latest: now });

@@ -1,6 +1,6 @@
 //! A container's networks and its addresses in them.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap};
 use std::net::IpAddr;
 
 use bollard::models::EndpointSettings;
@@ -11,7 +11,8 @@ use crate::facts::ports::PublishedPorts;
 /// The networks that a container is in, by name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ContainerNetworks {
-    networks: BTreeMap<String, NetworkAttachment>,
+    /// Sorted by name. A tree would take 900 bytes for the usual single network.
+    networks: Vec<(String, NetworkAttachment)>,
     ports: PublishedPorts,
     /// The container's Compose project, which prefixes the names of its networks.
     project: Option<String>,
@@ -72,8 +73,11 @@ impl ContainerNetworks {
                 },
             )
         });
+        let mut networks: Vec<_> = networks.collect();
+        networks.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
+        networks.shrink_to_fit();
         Self {
-            networks: networks.collect(),
+            networks,
             ..Self::default()
         }
     }
@@ -96,7 +100,7 @@ impl ContainerNetworks {
 
     /// Sets the published ports. A container in the host's network needs none to be reachable.
     pub(crate) fn with_ports(self, ports: PublishedPorts) -> Self {
-        if self.networks.contains_key("host") {
+        if self.get("host").is_some() {
             self
         } else {
             Self { ports, ..self }
@@ -116,7 +120,12 @@ impl ContainerNetworks {
     /// Returns the addresses at which other hosts reach the container's ports.
     pub(crate) fn ports(&self, lan: &LanNetworks) -> PublishedPorts {
         let own = self.addresses(&[]);
-        if !own.is_empty() && self.networks.values().all(|attachment| lan.has(attachment)) {
+        if !own.is_empty()
+            && self
+                .networks
+                .iter()
+                .all(|(_, attachment)| lan.has(attachment))
+        {
             PublishedPorts::Own(own.into())
         } else {
             self.ports.clone()
@@ -138,7 +147,10 @@ impl ContainerNetworks {
             address.split('/').next()
         };
         let attachment = NetworkAttachment::new([first(false), first(true)], 0);
-        self.networks.insert(network, attachment);
+        match self.position(&network) {
+            Ok(index) => self.networks[index].1 = attachment,
+            Err(index) => self.networks.insert(index, (network, attachment)),
+        }
     }
 
     /// Returns whether the container is in no network.
@@ -154,7 +166,7 @@ impl ContainerNetworks {
 
     /// Returns the network names, escaped for logging.
     pub(crate) fn names_for_log(&self) -> String {
-        escape_list_for_log(self.networks.keys().map(String::as_str))
+        escape_list_for_log(self.networks.iter().map(|(name, _)| name.as_str()))
     }
 
     /// Returns at most one address per family from the first of the `wanted` networks that the
@@ -166,8 +178,8 @@ impl ContainerNetworks {
 
     pub(crate) fn all_addresses(&self) -> Vec<IpAddr> {
         self.networks
-            .values()
-            .flat_map(|attachment| &attachment.addresses)
+            .iter()
+            .flat_map(|(_, attachment)| &attachment.addresses)
             .copied()
             .collect()
     }
@@ -181,22 +193,32 @@ impl ContainerNetworks {
 
     /// Selects the first of the `wanted` networks that the container is in, or the network of the
     /// default route if `wanted` is empty.
-    fn chosen(&self, wanted: &[String]) -> Option<(&String, &NetworkAttachment)> {
+    fn chosen(&self, wanted: &[String]) -> Option<&(String, NetworkAttachment)> {
         if !wanted.is_empty() {
             return wanted.iter().find_map(|network| self.find(network));
         }
         self.networks
             .iter()
-            .min_by_key(|(name, attachment)| (std::cmp::Reverse(attachment.priority), *name))
+            .min_by_key(|(name, attachment)| (std::cmp::Reverse(attachment.priority), name))
     }
 
     /// Finds a network by its exact name, or else with the Compose project as prefix.
-    fn find(&self, network: &str) -> Option<(&String, &NetworkAttachment)> {
+    fn find(&self, network: &str) -> Option<&(String, NetworkAttachment)> {
         let of_project = || {
             let project = self.project.as_deref()?;
-            self.networks.get_key_value(&format!("{project}_{network}"))
+            self.get(&format!("{project}_{network}"))
         };
-        self.networks.get_key_value(network).or_else(of_project)
+        self.get(network).or_else(of_project)
+    }
+
+    fn get(&self, name: &str) -> Option<&(String, NetworkAttachment)> {
+        self.networks.get(self.position(name).ok()?)
+    }
+
+    /// Returns the index of a network, or the index at which to insert it.
+    fn position(&self, name: &str) -> Result<usize, usize> {
+        self.networks
+            .binary_search_by(|(other, _)| other.as_str().cmp(name))
     }
 }
 

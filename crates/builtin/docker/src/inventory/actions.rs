@@ -6,7 +6,7 @@ use std::sync::Arc;
 use portolan_proto::Name;
 use portolan_table::{DesiredRecord, RecordRow, RecordSource, SourceRecordsUpdate, TableLayerId};
 
-use super::ContainerInventory;
+use super::{ContainerInventory, holders_of};
 use crate::config::DockerConfig;
 use crate::engine::mirror::ContainerInspectRequest;
 use crate::facts::WorkloadKind;
@@ -163,16 +163,11 @@ impl ContainerInventory {
         }
 
         // A name that another container still has is not withdrawn.
-        for (records, _) in self
-            .verdicts
-            .values()
-            .filter_map(|verdict| verdict.own_rows())
-        {
-            for name in records.names().wires() {
-                withdrawn_names.remove(name);
-            }
-        }
-
+        withdrawn_names.retain(|name| {
+            !holders_of(name, &self.by_name, &self.verdicts)
+                .filter_map(Verdict::own_rows)
+                .any(|(records, _)| records.names().contains(name))
+        });
         notices.retain_mut(|notice| {
             let logged: Vec<_> = notice
                 .hostnames

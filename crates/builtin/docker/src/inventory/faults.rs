@@ -64,6 +64,8 @@ pub(crate) enum ContainerProblem {
     /// The limit on containers or services is reached, and `name` is the first one that is not
     /// tracked.
     TooMany { kind: WorkloadKind, name: Arc<str> },
+    /// The container `name` is the first one that does not fit into the memory.
+    NoMemory { name: Arc<str>, limit_mib: u64 },
 }
 
 impl ContainerInventory {
@@ -76,6 +78,10 @@ impl ContainerInventory {
             .iter()
             .take(MAX_FAULTY)
             .filter_map(|id| self.verdicts.get(id));
+        let refused = self
+            .refused_running
+            .as_ref()
+            .or(self.refused_stopped.as_ref());
         let ignored = self.mirror.first_ignored.iter();
         faulty
             .flat_map(|verdict| of_workload(verdict))
@@ -84,7 +90,11 @@ impl ContainerInventory {
                 name: Arc::clone(name),
             }))
             .chain(self.unused_networks.fault().cloned())
-            .chain(self.clashes.faults().iter().cloned())
+            .chain(refused.map(|refusal| ContainerProblem::NoMemory {
+                name: Arc::clone(&refusal.name),
+                limit_mib: refusal.error.limit_mib,
+            }))
+            .chain(self.clashes.faults().cloned())
             .collect()
     }
 }

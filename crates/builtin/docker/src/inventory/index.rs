@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use super::faults;
-use crate::facts::{ContainerId, ProcessState, WorkloadKind};
+use crate::facts::{ContainerId, ProcessState, WorkloadKind, set_membership};
 use crate::verdict::Verdict;
 use crate::verdict::origin::LabelOrigin;
 
@@ -23,6 +23,8 @@ pub(super) struct VerdictIndex {
     pub(super) unchecked: BTreeSet<ContainerId>,
     /// The running containers whose image is awaited, unless its inspection keeps failing.
     pub(super) awaiting_image: BTreeSet<ContainerId>,
+    /// The containers that were created, and may be about to get their names.
+    pub(super) expected: BTreeSet<ContainerId>,
 }
 
 impl VerdictIndex {
@@ -49,6 +51,7 @@ impl VerdictIndex {
                 }
             );
         set_membership(&mut self.awaiting_image, id, awaits_image);
+        set_membership(&mut self.expected, id, next.expected_until.is_some());
         set_membership(&mut self.unchecked, id, is_unchecked);
         set_membership(&mut self.released, id, has_released_addresses(next));
         set_membership(&mut self.faulty, id, is_faulty);
@@ -76,11 +79,4 @@ fn has_released_addresses(verdict: &Verdict) -> bool {
     verdict.kind == WorkloadKind::Container
         && served.state.is_standby()
         && !served.location.own_addresses().is_empty()
-}
-
-fn set_membership(set: &mut BTreeSet<ContainerId>, id: &ContainerId, is_member: bool) {
-    set.remove(id);
-    if is_member {
-        set.insert(Arc::clone(id));
-    }
 }

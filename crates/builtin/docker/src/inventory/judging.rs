@@ -6,8 +6,8 @@ use std::time::Instant;
 
 use portolan_proto::Name;
 
-use super::ContainerInventory;
 use super::actions::ContainerInventoryActions;
+use super::{ContainerInventory, holders_of};
 use crate::engine::mirror::{MAX_CONTAINERS, MirrorUpdate};
 use crate::facts::ports::PublishedPorts;
 use crate::facts::{ContainerId, WorkloadKind};
@@ -85,11 +85,10 @@ impl ContainerInventory {
 
         let before = self.verdicts.remove(id).unwrap_or_default();
         let have_rows_changed = actions.add_difference(&before, &next, &self.config);
-        if have_rows_changed && self.config.derived.is_some() {
-            self.clashes.note_change(now);
+        if have_rows_changed && let Some(derived) = &self.config.derived {
+            self.clashes.note_change([&before, &next], derived, now);
         }
-        self.index.replace(&before, &next);
-        self.totals.replace(&before, &next);
+        self.reindex(&before, &next);
         self.unused_networks.note(&next, &self.config);
         self.follow_image(&before, &next, now, actions);
 
@@ -125,8 +124,10 @@ impl ContainerInventory {
             },
             image: facts.and_then(|facts| self.images.status(facts)),
             has_replacement: &|held| {
-                self.verdicts
-                    .values()
+                self.index
+                    .expected
+                    .iter()
+                    .filter_map(|id| self.verdicts.get(id))
                     .any(|other| other.id != held.id && other.replaces(held, now))
             },
             has_successor: &|held| {
@@ -265,7 +266,13 @@ impl ContainerInventory {
                 .flat_map(|records| records.names().iter());
             has_no_port && names.any(|name| changed_names.contains(&name))
         };
-        for id in self.ids_where(is_affected) {
+        let affected: BTreeSet<_> = changed_names
+            .iter()
+            .flat_map(|name| holders_of(name, &self.by_name, &self.verdicts))
+            .filter(|verdict| is_affected(verdict))
+            .map(|verdict| Arc::clone(&verdict.id))
+            .collect();
+        for id in affected {
             self.judge(&id, now, actions);
         }
     }

@@ -29,9 +29,10 @@ impl ContainerInventory {
 
     pub(crate) fn handle_stopped_batch(
         &mut self,
-        batch: Vec<ContainerFacts>,
+        mut batch: Vec<ContainerFacts>,
         now: Instant,
     ) -> ContainerInventoryActions {
+        self.admit_stopped(&mut batch);
         let update = self.mirror.handle_stopped_batch(batch, now);
         self.judge_changed(update, now)
     }
@@ -90,11 +91,17 @@ impl ContainerInventory {
             .collect();
         ranked.select_nth_unstable(excess);
         for (_, id) in ranked.into_iter().take(excess) {
-            if self.mirror.try_forget(&id) {
-                if let Some(verdict) = self.verdicts.remove(&id) {
-                    self.release_image(&verdict);
-                }
-                self.index.exited_without_rows.remove(&id);
+            if self.mirror.try_forget(&id)
+                && let Some(verdict) = self.verdicts.remove(&id)
+            {
+                self.release_image(&verdict);
+                self.reindex(
+                    &verdict,
+                    &Verdict {
+                        id,
+                        ..Verdict::default()
+                    },
+                );
             }
         }
     }

@@ -1,5 +1,7 @@
 //! Sums up the verdicts for the gauges and the log.
 
+use super::admission::{estimate, pattern_count};
+use crate::config::DockerConfig;
 use crate::facts::WorkloadKind;
 use crate::verdict::Verdict;
 
@@ -14,21 +16,24 @@ pub(crate) struct InventoryTotals {
     pub(crate) mislabeled: usize,
     /// The containers and services that are served with the addresses of this host.
     pub(crate) host_users: usize,
+    /// The estimated memory of all containers and services.
+    pub(crate) bytes: usize,
 }
 
 impl InventoryTotals {
     /// Takes the share of the verdict `before` out of the sums, and adds that of the `next`.
-    pub(super) fn replace(&mut self, before: &Verdict, next: &Verdict) {
-        let before = Self::of(before);
-        let next = Self::of(next);
+    pub(super) fn replace(&mut self, before: &Verdict, next: &Verdict, config: &DockerConfig) {
+        let before = Self::of(before, config);
+        let next = Self::of(next, config);
         self.containers = self.containers + next.containers - before.containers;
         self.names = self.names + next.names - before.names;
         self.mislabeled = self.mislabeled + next.mislabeled - before.mislabeled;
         self.host_users = self.host_users + next.host_users - before.host_users;
+        self.bytes = self.bytes + next.bytes - before.bytes;
     }
 
     /// Returns the share of one verdict in the sums.
-    fn of(verdict: &Verdict) -> Self {
+    fn of(verdict: &Verdict, config: &DockerConfig) -> Self {
         let is_running = verdict
             .facts
             .as_ref()
@@ -39,6 +44,9 @@ impl InventoryTotals {
             .is_some_and(|diagnostics| diagnostics.ignored.count > 0);
         let mut share = Self {
             mislabeled: usize::from(is_running && has_invalid_labels),
+            bytes: verdict.facts.as_ref().map_or(0, |facts| {
+                estimate(facts.labels.as_deref(), pattern_count(config))
+            }),
             ..Self::default()
         };
 

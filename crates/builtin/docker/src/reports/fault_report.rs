@@ -150,6 +150,10 @@ impl ContainerProblemLogger<'_> {
                     escape_for_log(other)
                 ),
             ),
+            ContainerProblem::NoMemory { name, .. } => {
+                let name = escape_for_log(name);
+                self.warn(None, &format!("too many containers, ignoring {name}"));
+            }
             ContainerProblem::TooMany { kind, name } => {
                 let name = escape_for_log(name);
                 let message = match kind {

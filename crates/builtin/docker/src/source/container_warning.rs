@@ -7,6 +7,7 @@ use portolan_table::LoadState;
 use tokio::sync::watch;
 
 use crate::reports::problems::PLUGIN;
+use crate::snapshot::EngineSnapshot;
 use crate::source::DockerHandle;
 
 /// Once an engine has synchronized, warns about detected addresses that belong to a container. They
@@ -22,17 +23,13 @@ pub async fn warn_of_container_address(
     }
     loop {
         let addresses = found.borrow_and_update().clone();
-        let owners = engine
-            .snapshot()
-            .await
-            .and_then(|snapshot| snapshot.addresses());
+        let snapshot = engine.snapshot().await;
         let mut raised_subjects = Vec::new();
-        for (address, container) in owners.unwrap_or_default() {
+        for (address, container) in snapshot.iter().flat_map(EngineSnapshot::addresses) {
             // Other hosts do reach a container at its address in a macvlan network.
             if !addresses.contains(&address) || !is_veth(address) {
                 continue;
             }
-            let container = &*container;
             let problem = problems::container_address(PLUGIN, address);
             raised_subjects.push(problem.subject.clone());
             report.raise(problem, |problem, hint| {

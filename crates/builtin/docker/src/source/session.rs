@@ -157,7 +157,7 @@ impl EngineWatcher {
 
     /// Requests the list of running and created containers.
     fn begin_list(&mut self, client: &EngineClient, lists: &mut ContainerListScheduler) {
-        lists.begin(client);
+        lists.begin(client, self.inventory.list_admission());
         self.inventory.mirror.begin_list(now());
     }
 
@@ -308,9 +308,12 @@ impl EngineWatcher {
         }
 
         self.on_lan_networks(list.lan_networks);
+        let earlier_refusal = std::mem::replace(&mut self.inventory.refused_running, list.refusal);
         let mut actions = self.inventory.handle_list(list.containers, now());
         actions.has_changed = true;
-        if self.sync.is_connection_synced() && actions.has_missed_start {
+        // The event of a container that did not fit was left out, and is not missing.
+        if self.sync.is_connection_synced() && actions.has_missed_start && earlier_refusal.is_none()
+        {
             self.on_missed_start(&mut requests.lists);
         }
 

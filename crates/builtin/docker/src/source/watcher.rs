@@ -30,7 +30,7 @@ use crate::engine::error::EngineError;
 use crate::engine::socket_watch::SocketWatch;
 use crate::inventory::ContainerInventory;
 use crate::inventory::actions::ContainerInventoryActions;
-use crate::snapshot::EngineSnapshot;
+use crate::snapshot::{EngineAddresses, EngineSnapshot, PortSelection};
 use crate::source::checks::ContainerHealthChecks;
 use crate::source::sink::{DockerRecordSink, RecordTableClosed};
 use crate::verdict::rows::RowsBySource;
@@ -57,7 +57,9 @@ pub(crate) struct EngineWatcher {
 /// A request from another task, with the channel for the reply.
 #[derive(Debug)]
 pub(crate) enum WatcherRequest {
-    Snapshot(oneshot::Sender<EngineSnapshot>),
+    /// Requests the verdicts of the selected containers, or of all.
+    Snapshot(Option<PortSelection>, oneshot::Sender<EngineSnapshot>),
+    Addresses(oneshot::Sender<Option<EngineAddresses>>),
     /// Passes stored rows, and requests a reply when queries see them.
     Restore(RowsBySource, oneshot::Sender<()>),
 }
@@ -189,12 +191,17 @@ impl EngineWatcher {
         request: WatcherRequest,
     ) -> Result<(), RecordTableClosed> {
         match request {
-            WatcherRequest::Snapshot(reply) => {
+            WatcherRequest::Snapshot(selection, reply) => {
+                let snapshot = match selection {
+                    Some(selection) => self.inventory.partial_snapshot(&selection),
+                    None => self.inventory.snapshot(),
+                };
                 drop(reply.send(EngineSnapshot {
                     is_missing: self.availability.is_missing(),
-                    ..self.inventory.snapshot()
+                    ..snapshot
                 }));
             }
+            WatcherRequest::Addresses(reply) => drop(reply.send(self.inventory.addresses())),
             WatcherRequest::Restore(stored, done) => {
                 let mut actions = self.inventory.restore(stored, now());
                 let changes = self.take_changes(&mut actions);

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use portolan_clients::{ClientDirectory, ClientName};
+use portolan_clients::ClientDirectory;
 use portolan_docker::DockerHandle;
 use tokio::time::sleep;
 
@@ -21,24 +21,16 @@ pub(super) async fn follow(directory: ClientDirectory, mut engines: Vec<DockerHa
 
 /// Replaces the names in the directory, unless an engine is about to send its first list.
 async fn update_names(directory: &ClientDirectory, engines: &[DockerHandle]) {
-    let mut addresses = Vec::new();
+    let mut names = Vec::new();
     let mut is_pending = false;
-    // Later entries replace earlier ones, and the first engine takes precedence.
-    for engine in engines.iter().rev() {
-        let Some(snapshot) = engine.snapshot().await else {
+    for engine in engines {
+        let Some(addresses) = engine.addresses().await else {
             return;
         };
-        let Some(listed) = snapshot.addresses() else {
-            return;
-        };
-        addresses.extend(listed);
-        is_pending |= snapshot.awaits_addresses();
+        names.push(addresses.names);
+        is_pending |= addresses.is_pending;
     }
-
-    let named = addresses
-        .into_iter()
-        .filter_map(|(address, name)| Some((address, ClientName::sanitized(name.as_bytes())?)));
-    directory.set_containers(named);
+    directory.set_containers(names);
     if is_pending {
         directory.expect_containers();
     }

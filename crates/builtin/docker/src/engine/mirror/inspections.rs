@@ -144,10 +144,7 @@ impl EngineMirror {
     /// Requests the deferred inspections, or one list in their place if that costs less.
     fn request_deferred(&mut self, now: Instant, update: &mut MirrorUpdate) {
         self.deferred = None;
-        let deferred: Vec<_> = in_state(&self.containers, InspectionState::Deferred)
-            .cloned()
-            .collect();
-
+        let deferred = self.index.deferred.clone();
         let list_cost = LISTED_PER_INSPECTION.max(self.containers.len() / LISTED_PER_INSPECTION);
         update.relist = deferred.len() > list_cost;
         if update.relist {
@@ -160,9 +157,7 @@ impl EngineMirror {
 
     /// Returns whether an inspection is in flight that a name may wait for.
     pub(crate) fn is_inspecting(&self) -> bool {
-        self.containers
-            .values()
-            .any(|container| container.inspection.is_urgent())
+        !self.index.urgent.is_empty()
     }
 
     /// Returns whether the inspection of some container is still being refused.

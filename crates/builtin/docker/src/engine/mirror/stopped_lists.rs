@@ -109,6 +109,7 @@ impl EngineMirror {
             return false;
         }
         self.containers.remove(id);
+        self.index.remove(id);
         true
     }
 }

@@ -8,6 +8,7 @@ use portolan_runtime::clock::now;
 use crate::engine::client::EngineClient;
 use crate::engine::error::EngineError;
 use crate::facts::ContainerFacts;
+use crate::inventory::admission::{ListAdmission, MemoryRefusal};
 
 /// The scheduler of container list requests on one engine connection. Only one request is in flight
 /// at a time.
@@ -31,6 +32,8 @@ pub(crate) struct ContainerListScheduler {
 /// The containers of an engine, and the IDs of its macvlan and ipvlan networks.
 pub(crate) struct EngineList {
     pub(crate) containers: Vec<ContainerFacts>,
+    /// The first of the containers that were left out.
+    pub(crate) refusal: Option<MemoryRefusal>,
     pub(crate) lan_networks: Result<Vec<String>, EngineError>,
 }
 
@@ -54,11 +57,11 @@ impl ContainerListScheduler {
     }
 
     /// Starts a list request.
-    pub(crate) fn begin(&mut self, client: &EngineClient) {
+    pub(crate) fn begin(&mut self, client: &EngineClient, mut admission: ListAdmission) {
         let client = client.clone();
         let with_networks = self.with_networks;
         self.pending = Some(Box::pin(async move {
-            let containers = client.list_live().await?;
+            let containers = client.list_live(|facts| admission.admits(facts)).await?;
             let lan_networks = if with_networks {
                 client.lan_networks().await
             } else {
@@ -66,6 +69,7 @@ impl ContainerListScheduler {
             };
             Ok(EngineList {
                 containers,
+                refusal: admission.into_refusal(),
                 lan_networks,
             })
         }));

@@ -145,7 +145,9 @@ impl Simulation {
                 world.inventory = inventory_without_images(Arc::clone(&snapshot.config));
                 let actions = match step {
                     Step::Reload => world.inventory.inherit(&snapshot, world.now),
-                    _ => world.inventory.restore(snapshot.rows(), world.now),
+                    _ => world
+                        .inventory
+                        .restore(snapshot.rows().collect(), world.now),
                 };
                 world.apply(&actions);
                 assert_eq!(world.table, before);

@@ -213,7 +213,9 @@ fn earlier_rows_and_published_names_stay_while_the_image_is_awaited() {
         let taken_over = if is_reload {
             world.inventory.inherit(&snapshot, world.now)
         } else {
-            world.inventory.restore(snapshot.rows(), world.now)
+            world
+                .inventory
+                .restore(snapshot.rows().collect(), world.now)
         };
         world.apply(&taken_over);
         let mut actions = world.list_facts(vec![named()]);

@@ -83,7 +83,9 @@ fn a_server_that_restarts_during_an_update_keeps_the_name_of_the_service() {
     poll(&mut world, &["running"], 0);
     let snapshot = world.inventory.snapshot();
     world.inventory = inventory_without_images(Arc::clone(&snapshot.config));
-    world.inventory.restore(snapshot.rows(), world.now);
+    world
+        .inventory
+        .restore(snapshot.rows().collect(), world.now);
     poll(&mut world, &["starting"], 1);
     assert_eq!(served(&world).mark, Some(HoldReason::Replacement));
 }

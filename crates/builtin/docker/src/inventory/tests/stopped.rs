@@ -164,7 +164,9 @@ fn stored_names_of_stopped_containers_stay_until_the_engine_has_reported_them() 
     world.list_stopped(vec![exited(0, "a.example"), exited(1, "b.example")]);
     let snapshot = world.inventory.snapshot();
     world.inventory = inventory_without_images(Arc::clone(&snapshot.config));
-    world.inventory.restore(snapshot.rows(), world.now);
+    world
+        .inventory
+        .restore(snapshot.rows().collect(), world.now);
     let mut actions = world.inventory.handle_list(Vec::new(), world.now);
     world.inventory.complete_first_sync(world.now, &mut actions);
     world.apply(&actions);

@@ -4,7 +4,7 @@ use portolan_runtime::clock::now;
 
 use crate::engine::error::EngineError;
 use crate::engine::requests::stopped_lists::{
-    ListProgress, StoppedListScheduler, StoppedListState,
+    ListProgress, ListScope, StoppedListScheduler, StoppedListState,
 };
 use crate::inventory::actions::ContainerInventoryActions;
 use crate::reports::problems::{
@@ -16,6 +16,9 @@ impl EngineWatcher {
     /// Starts a list of stopped containers, if one is needed.
     pub(super) fn list_stopped(&mut self, lists: &mut StoppedListScheduler) {
         if let Some(scope) = lists.next_scope(self.inventory.containers_to_confirm()) {
+            if matches!(scope, ListScope::All) {
+                self.inventory.refused_stopped = None;
+            }
             lists.begin(&scope);
             self.inventory.mirror.begin_stopped_list(scope, now());
         }

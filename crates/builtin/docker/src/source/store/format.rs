@@ -48,7 +48,7 @@ struct StoredSource {
     name: String,
     layer: RowKind,
     standby: bool,
-    records: Vec<(String, StoredTarget)>,
+    records: Box<[(String, StoredTarget)]>,
 }
 
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
@@ -137,7 +137,7 @@ impl StoredBlock {
 
 impl StoredEngine {
     pub(super) fn new(
-        rows: RowsBySource,
+        rows: impl IntoIterator<Item = ((RowKind, RecordSource), Vec<RecordRow>)>,
         node: &str,
         host_ips: Vec<IpAddr>,
         time: TimeOfDay,
