@@ -101,7 +101,7 @@ impl From<PageParameters<String>> for PageRequest {
 }
 
 /// Parses the pagination parameters `limit` and `after`.
-pub(crate) fn pagination(query: &str) -> Result<PageRequest, UrlParameterError> {
+pub fn pagination(query: &str) -> Result<PageRequest, UrlParameterError> {
     // A cursor is the key of an item, which may end in white space.
     let page: PageParameters<String> = Fields::parse_verbatim(query)?.finish()?;
     Ok(page.into())
@@ -129,7 +129,7 @@ pub(crate) fn event_kinds(
 }
 
 /// Returns the error for an `after` cursor whose item no longer exists.
-pub(crate) fn stale_cursor() -> UrlParameterError {
+pub fn stale_cursor() -> UrlParameterError {
     UrlParameterError::new(
         "after",
         "this item no longer exists; omit the parameter to start again",

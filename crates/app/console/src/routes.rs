@@ -79,7 +79,8 @@ fn page_routes(console: &Console) -> Vec<AdminRoute> {
         .for_visitors(),
         get("/records", console, async |console, request| {
             show_records(&console, &request).await
-        }),
+        })
+        .in_turn(),
         console.authorized_route(RouteMethod::Get, "/clients", clients),
         console.authorized_route(RouteMethod::Get, "/client", client),
         get("/cluster", console, async |console, request| {

@@ -7,7 +7,7 @@ use portolan_console::editor::RecordStores;
 use portolan_console::{Console, ConsoleHandles, PendingNotices, PluginRegistry, answer_members};
 use portolan_inspection::clients::devices::DeviceList;
 use portolan_inspection::explain::Explainer;
-use portolan_inspection::records::{RecordList, unreachable};
+use portolan_inspection::records::{OpenListings, RecordList, unreachable};
 use portolan_inspection::status::{StatusCollector, traffic};
 use portolan_inspection::{ServerView, TrafficHistory};
 use portolan_members::{ContainerReplies, MemberReporter};
@@ -97,6 +97,7 @@ pub(crate) fn start(
         records: RecordList {
             view: Arc::clone(&view),
             plugins: plugins.records,
+            open: OpenListings::new(tasks),
             started,
         },
         devices: DeviceList {

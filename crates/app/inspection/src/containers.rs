@@ -12,6 +12,7 @@ use std::sync::Arc;
 pub use portolan_docker::{CONTAINER, ENGINE};
 use portolan_docker::{EngineSnapshot, WorkloadSummary};
 use portolan_docker_cluster::ContainerEngineHandle;
+use portolan_memory::{GrowthBudget, NotEnoughMemory};
 use portolan_proto::{Name, Rtype, is_reverse};
 use portolan_runtime::clock::now;
 use portolan_table::{HiddenRecordReason, LayerLookupResult, TableRecordListing, TableSnapshot};
@@ -42,7 +43,20 @@ pub struct EngineContainers {
 /// The host, the name and the short ID of a container. Cloned machines have the same IDs.
 type ContainerKey = (String, String, String);
 
+/// The most memory that the list takes for a container or a site.
+const LISTED_BYTES: usize = 5_000;
+
 impl ServerView {
+    /// Checks that the list of all containers and sites fits into the memory.
+    ///
+    /// # Errors
+    ///
+    /// Fails if it does not.
+    pub async fn ensure_room_for_containers(&self) -> Result<(), NotEnoughMemory> {
+        let (_, stats) = self.builder.counts().await;
+        GrowthBudget::default().spend(stats.sources * LISTED_BYTES)
+    }
+
     /// Counts the containers that have records, and the hosts, without asking any engine or member.
     pub async fn count_containers_and_hosts(&self) -> Option<(usize, usize)> {
         let listing = self.list_rows().await?;

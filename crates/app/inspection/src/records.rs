@@ -2,9 +2,11 @@
 
 pub mod filter;
 pub mod hidden;
+mod order;
 pub mod owner;
 mod plugin;
 pub(crate) mod search;
+mod sort_key;
 pub mod unreachable;
 mod zones;
 
@@ -13,10 +15,14 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use portolan_household::record::CustomRrset;
 use portolan_proto::{Name, Rdata};
-use portolan_table::{RecordRow, RecordServingStatus, TableRecordListing, TableSnapshot};
+use portolan_table::{
+    ListedNameRecords, RecordRow, RecordServingStatus, TableRecordListing, TableSnapshot,
+};
 
 use self::filter::{RecordFilter, RecordPageBuilder};
 use self::hidden::TableRecordsOfName;
+pub use self::order::OpenListings;
+use self::order::{ListingId, NameCollector, OpenListing};
 use self::owner::owner;
 pub use self::plugin::PluginRecords;
 use self::search::RecordFilterMatcher;
@@ -35,6 +41,8 @@ pub struct RecordList {
     pub plugins: Vec<Arc<dyn PluginRecords>>,
     /// The time at which the process started.
     pub started: SystemTime,
+    /// The listings that clients are paging through.
+    pub open: OpenListings,
 }
 
 impl RecordList {
@@ -59,35 +67,125 @@ impl RecordList {
         format!("{started:x}-{loaded:x}-{revision:x}-{zones:x}")
     }
 
-    /// Returns the page of records that match `filter`.
+    /// Returns the page of records that match `filter`. The first page reads all records, to count
+    /// them. The second one does so to sort their names, which later pages use until a record changes.
     pub async fn page(&self, filter: RecordFilter) -> ListPage<RecordItem> {
-        let host = self.view.host();
-        let layout = self.view.active_config.load().clone();
-        let Some(listing) = self.view.list_rows().await else {
-            return RecordPageBuilder::new(&filter).finish();
+        let id = ListingId::new(self.version().await, &filter);
+        let sources = RecordSources {
+            snapshot: self.view.server.table().load_full(),
+            layout: self.view.active_config.load().clone(),
+            plugins: self.plugins.clone(),
+            host: self.view.host(),
         };
-        let snapshot = self.view.server.table().load_full();
-        let plugins = self.plugins.clone();
-        let page = scan::run(move || {
-            let plugins: Vec<_> = plugins.iter().map(Arc::as_ref).collect();
-            build_page(&listing, &snapshot, &filter, &layout, &plugins, &host)
-        })
-        .await;
-        // The task is not expected to fail.
-        page.unwrap_or_else(|_| RecordPageBuilder::new(&RecordFilter::default()).finish())
+        let page = match self.open.get(&id) {
+            Some(listing) => scan::run(move || sources.known_page(&listing, &filter))
+                .await
+                .ok(),
+            None => self.scan_for_page(id.clone(), sources, filter).await,
+        };
+        // The page is missing only while the server stops.
+        let page =
+            page.unwrap_or_else(|| RecordPageBuilder::new(&RecordFilter::default()).finish());
+        if page.next.is_none() {
+            self.open.remove(&id);
+        }
+        page
+    }
+
+    async fn scan_for_page(
+        &self,
+        id: ListingId,
+        sources: RecordSources,
+        filter: RecordFilter,
+    ) -> Option<ListPage<RecordItem>> {
+        let rows = self.view.list_rows().await?;
+        let scanned = scan::run(move || {
+            let mut records = RecordPageBuilder::new(&filter);
+            records.collector = filter.after.is_some().then(NameCollector::default);
+            sources.offer(&rows, &mut records);
+            let collector = records.collector.take();
+            let page = records.finish();
+            let listing = match collector {
+                Some(collector) if page.next.is_some() => Some(OpenListing {
+                    id,
+                    rows,
+                    names: collector.into_sorted(),
+                    total: page.total,
+                }),
+                _ => None,
+            };
+            (page, listing)
+        });
+        let (page, listing) = scanned.await.ok()?;
+        if let Some(listing) = listing {
+            self.open.add(listing);
+        }
+        Some(page)
     }
 }
 
-/// Builds the page of table rows and zone records that match `filter`.
-fn build_page(
+/// Everything that a page is read from, apart from the rows of the table.
+struct RecordSources {
+    snapshot: Arc<TableSnapshot>,
+    layout: Arc<ActiveConfigSnapshot>,
+    plugins: Vec<Arc<dyn PluginRecords>>,
+    /// The name of this host.
+    host: String,
+}
+
+impl RecordSources {
+    /// Returns a page of a listing whose names are known.
+    fn known_page(&self, listing: &OpenListing, filter: &RecordFilter) -> ListPage<RecordItem> {
+        let names = listing.names.page(filter);
+        let mut records = RecordPageBuilder::new(filter);
+        records.known_names = Some(&names);
+        self.offer(&listing.rows, &mut records);
+        ListPage {
+            items: records.finish().items,
+            total: listing.total,
+            next: if names.has_more {
+                names.last().map(Name::to_string)
+            } else {
+                None
+            },
+        }
+    }
+
+    /// Passes the records of the table, the zones and the plugins to a page.
+    fn offer(&self, rows: &TableRecordListing, records: &mut RecordPageBuilder<'_>) {
+        let Self {
+            snapshot,
+            layout,
+            host,
+            ..
+        } = self;
+        offer_rows(rows, snapshot, layout, host, records);
+        // The records of zones and plugins all belong to this host.
+        if records
+            .filter
+            .host
+            .as_ref()
+            .is_none_or(|wanted| wanted.eq_ignore_ascii_case(host))
+        {
+            let plugins: Vec<_> = self.plugins.iter().map(Arc::as_ref).collect();
+            ZoneRecords::new(layout).offer(records, &plugins, host);
+            for plugin in plugins {
+                plugin.list(layout, records, host);
+            }
+        }
+    }
+}
+
+/// Passes the rows of the table that match its filter to a page.
+fn offer_rows(
     listing: &TableRecordListing,
     snapshot: &TableSnapshot,
-    filter: &RecordFilter,
     layout: &ActiveConfigSnapshot,
-    plugins: &[&dyn PluginRecords],
     host: &str,
-) -> ListPage<RecordItem> {
-    let mut records = RecordPageBuilder::new(filter);
+    records: &mut RecordPageBuilder<'_>,
+) {
+    let filter = records.filter;
+    let known_names = records.names_within(&Name::root());
     let mut search = RecordFilterMatcher::new(filter, listing, host);
     let mut matches = Vec::new();
     let reason = |owner: &Name, row: &RecordServingStatus, all: &[RecordServingStatus]| {
@@ -98,7 +196,7 @@ fn build_page(
         }
         .for_all_blocks(layout, row)
     };
-    listing.for_each(|wire, rows| {
+    let mut offer = |wire: &[u8], rows: &ListedNameRecords<'_>| {
         search.match_rows(wire, rows, &mut matches);
         let name = || Name::from_wire(wire).unwrap_or_else(|_| Name::root());
         if let Some(state) = &filter.state
@@ -125,19 +223,15 @@ fn build_page(
                 })
                 .collect()
         });
-    });
-    // The records of zones and plugins all belong to this host.
-    if filter
-        .host
-        .as_ref()
-        .is_none_or(|it| it.eq_ignore_ascii_case(host))
-    {
-        ZoneRecords::new(layout).offer(&mut records, plugins, host);
-        for plugin in plugins {
-            plugin.list(layout, &mut records, host);
+    };
+    let Some(names) = known_names else {
+        return listing.for_each(offer);
+    };
+    for name in names {
+        if let Some(rows) = listing.get(name.as_wire()) {
+            offer(name.as_wire(), &rows);
         }
     }
-    records.finish()
 }
 
 /// Converts a table row to a list item.

@@ -8,6 +8,7 @@ use portolan_proto::Rdata;
 use crate::claim::{SourcedRecords, claims_at};
 use crate::merge::hidden_reasons;
 use crate::row::hold_reason;
+use crate::shard::ShardView;
 use crate::{RecordServingStatus, RecordSource, TableLayerId, TableSnapshot};
 
 /// The table layer and description of each record source, indexed by source number. Unused numbers
@@ -52,24 +53,36 @@ impl TableRecordListing {
     pub fn for_each(&self, mut visit: impl FnMut(&[u8], &ListedNameRecords<'_>)) {
         for shard in self.snapshot.shards() {
             for at in 0..shard.count() {
-                let mut claims = claims_at(shard, at);
-                claims.retain(|claim| self.source(claim.source).is_some());
-                if !claims.is_empty() {
-                    visit(
-                        shard.owner(at),
-                        &ListedNameRecords {
-                            listing: self,
-                            claims,
-                        },
-                    );
+                if let Some(rows) = self.rows_at(shard, at) {
+                    visit(shard.owner(at), &rows);
                 }
             }
         }
     }
 
+    /// Returns the rows of a name in wire form, if it has any.
+    pub fn get(&self, name: &[u8]) -> Option<ListedNameRecords<'_>> {
+        let hash_slot = self.snapshot.hash_slot(name);
+        let shard = self.snapshot.shard(hash_slot.shard);
+        self.rows_at(shard, shard.position(hash_slot.tag, name).ok()?)
+    }
+
+    fn rows_at<'s>(&'s self, shard: ShardView<'s>, at: usize) -> Option<ListedNameRecords<'s>> {
+        let mut claims = claims_at(shard, at);
+        claims.retain(|claim| self.source(claim.source).is_some());
+        (!claims.is_empty()).then_some(ListedNameRecords {
+            listing: self,
+            claims,
+        })
+    }
+
+    /// Returns the source with a number, as [`ListedNameRecords::values`] gives it.
+    pub fn source_at(&self, number: usize) -> Option<&RecordSource> {
+        self.sources.get(number)?.as_ref().map(|key| &key.1)
+    }
+
     fn source(&self, number: u32) -> Option<&RecordSource> {
-        let slot = self.sources.get(usize::try_from(number).ok()?)?;
-        slot.as_ref().map(|key| &key.1)
+        self.source_at(usize::try_from(number).ok()?)
     }
 }
 

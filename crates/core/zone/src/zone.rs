@@ -128,6 +128,14 @@ impl Zone {
         self.tree.node(key.octets())?.set(rtype)
     }
 
+    /// Returns the RRsets of a name, ignoring zone cuts and DNAMEs above it.
+    pub fn rrsets_at(&self, owner: &Name) -> impl Iterator<Item = RrsetRef<'_>> + use<'_> {
+        NameSortKey::from_name(owner, &self.apex)
+            .and_then(|key| self.tree.node(key.octets()))
+            .into_iter()
+            .flat_map(|node| node.sets.iter().map(Rrset::borrowed))
+    }
+
     /// Returns all RRsets with their owners, in canonical order. The SOA is not necessarily first.
     pub fn rrsets(&self) -> impl Iterator<Item = (Name, RrsetRef<'_>)> {
         self.tree.nodes().flat_map(|node| {

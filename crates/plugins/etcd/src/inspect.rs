@@ -161,13 +161,22 @@ impl RunningEtcd {
         Some(explanation)
     }
 
-    /// Calls `visit` for each record, listed under its key's own name. This reads all keys,
-    /// so it belongs on a blocking thread.
-    pub fn for_each_record(&self, mut visit: impl FnMut(EtcdRecord<'_>)) {
+    /// Calls `visit` for each record of the `names`, listed under its key's own name. Without `names`,
+    /// this reads all keys, so it belongs on a blocking thread.
+    pub fn for_each_record(&self, names: Option<&[&Name]>, mut visit: impl FnMut(EtcdRecord<'_>)) {
         let copy = self.source.current().clone().unwrap_or_default();
         let mut owners: BTreeMap<Name, Vec<&Entry>> = BTreeMap::new();
-        for entry in copy.valid.iter() {
-            owners.entry(entry.owner()).or_default().push(entry);
+        if let Some(names) = names {
+            owners.extend(
+                names
+                    .iter()
+                    .map(|&name| (name.clone(), entries_of(&copy, name))),
+            );
+            owners.retain(|_, entries| !entries.is_empty());
+        } else {
+            for entry in copy.valid.iter() {
+                owners.entry(entry.owner()).or_default().push(entry);
+            }
         }
         for (name, entries) in &owners {
             let Some(apex) = self.directive.zone_of(name) else {

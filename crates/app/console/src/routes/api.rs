@@ -1,5 +1,7 @@
 //! The routes of the API that read the state of the server, and those for flushing and failover.
 
+use std::sync::{Arc, OnceLock};
+
 use portolan_admin::error::{RequestError, UrlParameterError};
 use portolan_admin::fields::{Fields, expect_none};
 use portolan_admin::handler::{get, handler, json, respond};
@@ -35,9 +37,7 @@ pub(super) fn api_routes(console: &Console) -> Vec<AdminRoute> {
         respond(params.and_then(|params| list_clients(&console, &params)))
     });
     vec![
-        get("/api/v1/openapi.json", console, async |console, _| {
-            AdminResponse::Json(openapi_document(&all_operations(&console)).to_string())
-        }),
+        openapi_route(console),
         get("/api/v1/status", console, async |console, request| {
             respond(match expect_none(&request.query) {
                 Ok(()) => Ok(status_with_details(&console, Some(&request)).await.0),
@@ -52,7 +52,8 @@ pub(super) fn api_routes(console: &Console) -> Vec<AdminRoute> {
         .for_visitors(),
         get("/api/v1/records", console, async |console, request| {
             tagged_records(&console, &request).await
-        }),
+        })
+        .in_turn(),
         get("/api/v1/changes", console, async |console, request| {
             respond(list_changes(&console, &request.query))
         }),
@@ -109,6 +110,20 @@ pub(super) fn api_routes(console: &Console) -> Vec<AdminRoute> {
             )
         },
     ]
+}
+
+/// Returns the route of the API's description, which is made for its first request.
+fn openapi_route(console: &Console) -> AdminRoute {
+    let state = (console.clone(), Arc::new(OnceLock::new()));
+    get(
+        "/api/v1/openapi.json",
+        &state,
+        async |(console, document), _| {
+            let text =
+                document.get_or_init(|| openapi_document(&all_operations(&console)).to_string());
+            AdminResponse::Json(text.clone())
+        },
+    )
 }
 
 pub(super) fn flush_route(console: &Console) -> AdminRoute {

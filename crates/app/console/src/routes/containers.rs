@@ -1,7 +1,7 @@
 //! The page and the API route that list the containers of all members.
 
 use askama::Template;
-use portolan_admin::error::UrlParameterError;
+use portolan_admin::error::{RequestError, failure};
 use portolan_admin::handler::{get, respond};
 use portolan_admin::url::link;
 use portolan_admin::{AdminRequest, AdminResponse, AdminRoute, fields};
@@ -48,7 +48,7 @@ pub(super) fn container_routes(console: &Console) -> [AdminRoute; 2] {
             console,
             async |console, request| match list(&console, &request).await {
                 Ok(list) => page(console.page_layout(&request), &list),
-                Err(error) => console.error_page(&request, error.into()),
+                Err(error) => console.error_page(&request, error),
             },
         ),
         get("/api/v1/containers", console, async |console, request| {
@@ -64,16 +64,19 @@ pub(super) fn container_routes(console: &Console) -> [AdminRoute; 2] {
             }))
         }),
     ]
+    .map(AdminRoute::in_turn)
 }
 
-async fn list(
-    console: &Console,
-    request: &AdminRequest,
-) -> Result<ContainerList, UrlParameterError> {
+async fn list(console: &Console, request: &AdminRequest) -> Result<ContainerList, RequestError> {
     let search = fields::read::<ContainerSearch>(&request.query)?
         .q
         .unwrap_or_default();
     let is_authorized = request.identity.author().is_some();
+    console
+        .view
+        .ensure_room_for_containers()
+        .await
+        .map_err(|error| failure(503, error))?;
     Ok(console.members.containers(&search, is_authorized).await)
 }
 

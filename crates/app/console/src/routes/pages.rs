@@ -14,12 +14,13 @@ use portolan_inspection::items::kinds::AUTHOR;
 use portolan_inspection::records::owner::owner;
 use portolan_inspection::status::members::{is_member_unreachable, withdrawn};
 use portolan_inspection::status::traffic::CHART_SPAN;
-use portolan_inspection::status::upstreams::{describe_state, zones_of};
+use portolan_inspection::status::upstreams::{describe_state, zones_by_upstream};
 use portolan_inspection::text::age::age;
 use portolan_inspection::text::{
     count, display_name, elapsed_since, is_forward_name, join_abridged,
 };
 use portolan_inspection::{ActiveConfigSnapshot, RecordProvenance, ServerStatus};
+use portolan_proto::Name;
 use portolan_table::change_history::ChangeLogEntry;
 use portolan_table::{NameCounts, RecordSourceGroup};
 
@@ -71,10 +72,7 @@ pub async fn show_home(console: &Console, request: &AdminRequest) -> AdminRespon
             .blocks
             .iter()
             .any(|it| !it.zones.all().is_empty()),
-        upstreams: upstreams
-            .iter()
-            .map(|upstream| upstream_line(upstream, &console.view.active_config.load()))
-            .collect(),
+        upstreams: upstream_lines(&upstreams, &console.view.active_config.load()),
         sections: console
             .plugins
             .overview
@@ -294,15 +292,26 @@ fn source_lines(
     own.into_iter().chain(members).chain(others).collect()
 }
 
-/// Converts an upstream's state to its line on the home page.
-fn upstream_line(upstream: &UpstreamStatus, config: &ActiveConfigSnapshot) -> UpstreamStatusLine {
+fn upstream_lines(
+    upstreams: &[UpstreamStatus],
+    config: &ActiveConfigSnapshot,
+) -> Vec<UpstreamStatusLine> {
+    let zones = zones_by_upstream(config);
+    upstreams
+        .iter()
+        .map(|upstream| upstream_line(upstream, zones.get(&upstream.address).map(Vec::as_slice)))
+        .collect()
+}
+
+/// Converts an upstream's state to its line on the home page. It may get only the names in `zones`.
+fn upstream_line(upstream: &UpstreamStatus, zones: Option<&[&Name]>) -> UpstreamStatusLine {
     let via = match upstream.via {
         UpstreamTransport::Tls => Some("TLS".to_owned()),
         UpstreamTransport::Https => Some("HTTPS".to_owned()),
         UpstreamTransport::Plain => None,
     };
-    let purpose = zones_of(&upstream.address, config).map(|zones| {
-        let zones: Vec<_> = zones.into_iter().map(display_name).collect();
+    let purpose = zones.map(|zones| {
+        let zones: Vec<_> = zones.iter().copied().map(display_name).collect();
         format!("only for {}", join_abridged(&zones, MAX_UPSTREAM_ZONES))
     });
     let notes: Vec<_> = via.into_iter().chain(purpose).collect();

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use portolan_proto::Name;
 
+use super::order::{NameCollector, PageNames};
+use super::sort_key::{sort_key, write_sort_key};
 use crate::items::{RecordItem, RecordState};
 use crate::list::ListPage;
 
@@ -27,7 +29,7 @@ pub struct RecordFilter {
 }
 
 /// Collects one page of records in a single pass over all names, in any order. It stores only that
-/// page.
+/// page. If the [names of the page](Self::names_within) are known, the others need not be offered.
 #[derive(Debug)]
 pub struct RecordPageBuilder<'f> {
     /// The conditions that records must meet.
@@ -42,24 +44,30 @@ pub struct RecordPageBuilder<'f> {
     total: usize,
     /// Whether more names follow the page.
     has_more: bool,
+    /// The names of the page, if an earlier page has found them.
+    pub(super) known_names: Option<&'f PageNames>,
+    /// All matching names so far, if they are wanted for later pages and fit into the memory.
+    pub(super) collector: Option<NameCollector>,
 }
 
 impl<'f> RecordPageBuilder<'f> {
     /// Starts an empty page for `filter`.
     pub(crate) fn new(filter: &'f RecordFilter) -> Self {
-        let after = filter.after.as_ref().map(|name| {
-            let mut key = Vec::new();
-            write_sort_key(name.as_wire(), &mut key);
-            key
-        });
         Self {
             filter,
-            after,
+            after: filter.after.as_ref().map(sort_key),
             key: Vec::new(),
             page: BTreeMap::new(),
             total: 0,
             has_more: false,
+            known_names: None,
+            collector: None,
         }
+    }
+
+    /// Returns the names of the page at and below `apex`, or `None` if all names must be offered.
+    pub fn names_within(&self, apex: &Name) -> Option<Vec<&'f Name>> {
+        Some(self.known_names?.within(apex).collect())
     }
 
     /// Considers a name in wire form, with `count` matching records, for the page. `rows` is called
@@ -71,6 +79,8 @@ impl<'f> RecordPageBuilder<'f> {
         self.total += count;
         self.key.clear();
         write_sort_key(name, &mut self.key);
+        self.collector
+            .take_if(|collector| collector.add(&self.key).is_err());
         if self.after.as_ref().is_some_and(|after| self.key <= *after) {
             return;
         }
@@ -102,33 +112,6 @@ impl<'f> RecordPageBuilder<'f> {
             items: self.page.into_values().flatten().collect(),
         }
     }
-}
-
-/// Appends a key that sorts forward names before reverse names, and each group in canonical order.
-fn write_sort_key(name: &[u8], key: &mut Vec<u8>) {
-    let is_reverse =
-        name.ends_with(b"\x07in-addr\x04arpa\0") || name.ends_with(b"\x03ip6\x04arpa\0");
-    key.push(u8::from(is_reverse));
-    write_key(name, key);
-}
-
-/// Appends a key that sorts names in canonical order (RFC 4034 §6.1), last label first. A zero ends
-/// each label, so the octets 0 and 1 are escaped as two octets.
-fn write_key(name: &[u8], key: &mut Vec<u8>) {
-    let Some((&length @ 1.., tail)) = name.split_first() else {
-        return;
-    };
-    let Some((label, rest)) = tail.split_at_checked(usize::from(length)) else {
-        return;
-    };
-    write_key(rest, key);
-    for &octet in label {
-        if octet <= 1 {
-            key.push(1);
-        }
-        key.push(octet);
-    }
-    key.push(0);
 }
 
 #[cfg(test)]

@@ -14,9 +14,11 @@ use crate::text::search::contains_search;
 /// Matches table rows against a filter's text, type and host.
 pub(crate) struct RecordFilterMatcher<'f> {
     filter: &'f RecordFilter,
-    /// The match result for each source, by source index. Empty if the filter does not depend on
-    /// sources.
-    sources: Vec<SourceFilterMatch>,
+    listing: &'f TableRecordListing,
+    /// The name of this host.
+    host: &'f str,
+    /// The match result for each source that has been met, by its number.
+    sources: Vec<Option<SourceFilterMatch>>,
     /// Whether the search text could be part of an IP address.
     may_be_address: bool,
     /// A reusable buffer for formatting names and values.
@@ -37,31 +39,17 @@ enum SourceFilterMatch {
 
 impl<'f> RecordFilterMatcher<'f> {
     /// Creates a matcher for the rows of `listing`. `host` is the name of this host.
-    pub(crate) fn new(filter: &'f RecordFilter, listing: &TableRecordListing, host: &str) -> Self {
-        let match_source = |source| {
-            let owner = owner(source, host);
-            match (&filter.host, &filter.text) {
-                (Some(host), _) if !host.eq_ignore_ascii_case(&owner.host) => {
-                    SourceFilterMatch::OtherHost
-                }
-                (_, Some(text)) if contains_search(&owner.phrase().to_lowercase(), text) => {
-                    SourceFilterMatch::HasText
-                }
-                _ => SourceFilterMatch::Undecided,
-            }
-        };
-        let mut sources = Vec::new();
-        if filter.text.is_some() || filter.host.is_some() {
-            sources.extend(
-                listing
-                    .sources()
-                    .map(|it| it.map_or(SourceFilterMatch::Undecided, match_source)),
-            );
-        }
+    pub(crate) fn new(
+        filter: &'f RecordFilter,
+        listing: &'f TableRecordListing,
+        host: &'f str,
+    ) -> Self {
         let mut letters = filter.text.iter().flat_map(|text| text.chars());
         Self {
             filter,
-            sources,
+            listing,
+            host,
+            sources: Vec::new(),
             may_be_address: letters.all(|it| it.is_ascii_hexdigit() || ".:".contains(it)),
             buffer: String::new(),
         }
@@ -80,7 +68,7 @@ impl<'f> RecordFilterMatcher<'f> {
         if filter.is_forward_only && is_reverse(name) {
             return;
         }
-        if self.sources.is_empty() && filter.rtype.is_none() {
+        if filter.text.is_none() && filter.host.is_none() && filter.rtype.is_none() {
             return matches.resize(rows.count(), true);
         }
         let name_has_text = filter
@@ -88,11 +76,7 @@ impl<'f> RecordFilterMatcher<'f> {
             .as_ref()
             .is_none_or(|text| contains_search(dotted(name, &mut self.buffer), text));
         matches.extend(rows.values().map(|(source, value)| {
-            let source = self
-                .sources
-                .get(source)
-                .copied()
-                .unwrap_or(SourceFilterMatch::Undecided);
+            let source = self.match_source(source);
             if source == SourceFilterMatch::OtherHost {
                 return false;
             }
@@ -103,6 +87,27 @@ impl<'f> RecordFilterMatcher<'f> {
             }
             name_has_text || source == SourceFilterMatch::HasText || self.has_text(&value)
         }));
+    }
+
+    fn match_source(&mut self, number: usize) -> SourceFilterMatch {
+        if self.sources.len() <= number {
+            self.sources.resize(number + 1, None);
+        }
+        *self.sources[number].get_or_insert_with(|| {
+            let Some(source) = self.listing.source_at(number) else {
+                return SourceFilterMatch::Undecided;
+            };
+            let owner = owner(source, self.host);
+            match (&self.filter.host, &self.filter.text) {
+                (Some(host), _) if !host.eq_ignore_ascii_case(&owner.host) => {
+                    SourceFilterMatch::OtherHost
+                }
+                (_, Some(text)) if contains_search(&owner.phrase().to_lowercase(), text) => {
+                    SourceFilterMatch::HasText
+                }
+                _ => SourceFilterMatch::Undecided,
+            }
+        })
     }
 
     /// Returns whether a record's value contains the search text.

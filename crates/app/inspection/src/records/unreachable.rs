@@ -1,6 +1,6 @@
 //! Reports names of containers and pools that no query can get.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -95,7 +95,7 @@ fn problems(
         .sources()
         .map(|source| source.is_some_and(is_checked))
         .collect();
-    let mut names = BTreeMap::new();
+    let mut names = BTreeSet::new();
     let mut alias_targets = BTreeSet::new();
     listing.for_each(|wire, rows| {
         let mut is_wanted = false;
@@ -106,18 +106,17 @@ fn problems(
             }
         }
         if is_wanted && let Ok(name) = Name::from_wire(wire) {
-            names.insert(name, rows.explain());
+            names.insert(name);
         }
     });
     // An alias leads to its target even if no query for the target reaches the block.
     names
-        .iter()
-        .filter(|(name, _)| !alias_targets.contains(*name))
-        .filter_map(|(owner, all)| {
+        .difference(&alias_targets)
+        .filter_map(|owner| {
             let rows = TableRecordsOfName {
                 snapshot,
                 owner,
-                all,
+                all: &listing.get(owner.as_wire())?.explain(),
             };
             problem(rows, layout)
         })

@@ -110,7 +110,7 @@ impl ListedZone<'_> {
             .text
             .as_deref()
             .filter(|text| !contains_search(&owner.phrase().to_lowercase(), text));
-        for (name, set) in self.own.rrsets() {
+        for (name, set) in self.wanted_rrsets(page) {
             let rtype = set.rtype();
             if filter.is_forward_only && is_reverse(name.as_wire())
                 || filter
@@ -166,6 +166,21 @@ impl ListedZone<'_> {
                 taken().map(row).collect()
             });
         }
+    }
+
+    /// Iterates over the zone's own RRsets, or over those on the page if its names are known.
+    fn wanted_rrsets<'z>(
+        &'z self,
+        page: &RecordPageBuilder<'_>,
+    ) -> Box<dyn Iterator<Item = (Name, RrsetRef<'z>)> + 'z> {
+        let Some(names) = page.names_within(self.own.apex()) else {
+            return Box::new(self.own.rrsets());
+        };
+        let rrsets: Vec<_> = names
+            .into_iter()
+            .flat_map(|name| self.own.rrsets_at(name).map(|set| (name.clone(), set)))
+            .collect();
+        Box::new(rrsets.into_iter())
     }
 
     /// Returns one of the zone's own RRsets as it should be listed, and whether records from an

@@ -1,5 +1,7 @@
 //! The list of upstreams and their health.
 
+use std::collections::{BTreeSet, HashMap, HashSet};
+
 use portolan_forward::UpstreamStatus;
 use portolan_proto::Name;
 
@@ -11,24 +13,23 @@ impl StatusCollector {
     /// Returns the upstreams of all server blocks.
     pub fn upstreams(&self) -> Vec<UpstreamItem> {
         let [sent] = &self.series(&["coredns_forward_requests_total"]);
+        // Of several series with one address, the first counts.
+        let sent: HashMap<_, _> = sent.iter().rev().map(|(to, count)| (to, *count)).collect();
         let layout = self.view.active_config.load();
         upstreams(&layout)
             .into_iter()
-            .map(|(upstream, written)| {
-                let sent = sent.iter().find(|(to, _)| *to == upstream.address);
-                UpstreamItem {
-                    queries: sent.map_or(0, |(_, count)| *count),
-                    via: upstream.via.as_str().to_owned(),
-                    written,
-                    state: upstream.state.to_owned(),
-                    round_trip_ms: upstream.round_trip.map(|time| {
-                        let microseconds = (time.as_secs_f64() * 1_000_000.0).round();
-                        microseconds / 1_000.0
-                    }),
-                    failures: upstream.failures,
-                    last_failure: upstream.last_failure.map(str::to_owned),
-                    address: upstream.address,
-                }
+            .map(|(upstream, written)| UpstreamItem {
+                queries: sent.get(&upstream.address).copied().unwrap_or(0),
+                via: upstream.via.as_str().to_owned(),
+                written,
+                state: upstream.state.to_owned(),
+                round_trip_ms: upstream.round_trip.map(|time| {
+                    let microseconds = (time.as_secs_f64() * 1_000_000.0).round();
+                    microseconds / 1_000.0
+                }),
+                failures: upstream.failures,
+                last_failure: upstream.last_failure.map(str::to_owned),
+                address: upstream.address,
             })
             .collect()
     }
@@ -39,14 +40,15 @@ impl StatusCollector {
 /// and otherwise with the most informative state.
 pub(crate) fn upstreams(layout: &ActiveConfigSnapshot) -> Vec<(UpstreamStatus, Option<String>)> {
     let mut all: Vec<(UpstreamStatus, Option<String>)> = Vec::new();
+    let mut positions = HashMap::new();
     for block in &layout.blocks {
         let stanzas = block.resolver.iter().flat_map(|it| it.stanzas());
         for (number, stanza) in stanzas.enumerate() {
             for upstream in stanza.states() {
-                match all
-                    .iter_mut()
-                    .find(|(it, _)| it.address == upstream.address)
-                {
+                let position = *positions
+                    .entry(upstream.address.clone())
+                    .or_insert(all.len());
+                match all.get_mut(position) {
                     None => all.push((upstream, block.stanza_location(number))),
                     Some(known) if rank(&upstream) > rank(&known.0) => {
                         *known = (upstream, block.stanza_location(number));
@@ -59,27 +61,38 @@ pub(crate) fn upstreams(layout: &ActiveConfigSnapshot) -> Vec<(UpstreamStatus, O
     all
 }
 
-/// Returns the zones whose names go to the upstream at `address`, or `None` if any name may.
-pub fn zones_of<'a>(address: &str, config: &'a ActiveConfigSnapshot) -> Option<Vec<&'a Name>> {
-    let mut all = Vec::new();
+/// Returns the zones of each upstream that gets only the names of certain zones, by its address.
+pub fn zones_by_upstream(config: &ActiveConfigSnapshot) -> HashMap<String, Vec<&Name>> {
+    let mut zones_of = HashMap::<String, Vec<&Name>>::new();
+    let mut for_any_name = HashSet::new();
     for resolver in config.resolvers() {
         // The zones that the earlier directives for all names leave to the later ones.
         let mut excepted: Option<&[Name]> = None;
         for stanza in resolver.stanzas() {
             let is_for_all = stanza.forwarded_zones().iter().any(Name::is_root);
-            if stanza.states().iter().any(|state| state.address == address) {
-                all.extend(if is_for_all {
-                    excepted?
-                } else {
-                    stanza.forwarded_zones()
-                });
+            let zones = if is_for_all {
+                excepted
+            } else {
+                Some(stanza.forwarded_zones())
+            };
+            let addresses: BTreeSet<_> = stanza
+                .states()
+                .into_iter()
+                .map(|state| state.address)
+                .collect();
+            for address in addresses {
+                match zones {
+                    Some(zones) => zones_of.entry(address).or_default().extend(zones),
+                    None => _ = for_any_name.insert(address),
+                }
             }
             if is_for_all && excepted.is_none() {
                 excepted = stanza.zones_passed_on();
             }
         }
     }
-    (!all.is_empty()).then_some(all)
+    zones_of.retain(|address, zones| !zones.is_empty() && !for_any_name.contains(address));
+    zones_of
 }
 
 fn rank(upstream: &UpstreamStatus) -> (bool, bool, bool) {

@@ -146,12 +146,22 @@ impl<'l> ListedDynamicZone<'l> {
         filter: &RecordFilter,
         host: &str,
     ) {
-        for (name, sets) in self.handle.snapshot().iter() {
+        let known_names = page.names_within(self.handle.apex());
+        let mut offer = |name: &Name, sets: Vec<DynamicRrset>| {
             if filter.is_forward_only && is_reverse(name.as_wire()) {
-                continue;
+                return;
             }
             for set in &sets {
-                self.offer_rrset(page, filter, host, &name, set);
+                self.offer_rrset(page, filter, host, name, set);
+            }
+        };
+        if let Some(names) = known_names {
+            for name in names {
+                offer(name, self.handle.rrsets(name));
+            }
+        } else {
+            for (name, sets) in self.handle.snapshot().iter() {
+                offer(&name, sets);
             }
         }
     }

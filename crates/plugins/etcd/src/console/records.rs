@@ -9,7 +9,7 @@ use portolan_inspection::records::filter::{RecordFilter, RecordPageBuilder};
 use portolan_inspection::records::hidden::{combined, for_any_query};
 use portolan_inspection::text::search::contains_search;
 use portolan_inspection::{ActiveConfigSnapshot, ActiveServerBlock, RecordItem, RecordProvenance};
-use portolan_proto::is_reverse;
+use portolan_proto::{Name, is_reverse};
 use portolan_zone::value_text;
 
 use crate::directive::PLUGIN;
@@ -18,8 +18,9 @@ use crate::{EtcdRecord, RunningEtcd};
 /// Passes the records that match its filter to `page`. `host` is the name of this host.
 pub(super) fn offer(layout: &ActiveConfigSnapshot, page: &mut RecordPageBuilder<'_>, host: &str) {
     let filter = page.filter;
+    let names = page.names_within(&Name::root());
     for (etcd, blocks) in distinct_directives(layout) {
-        etcd.for_each_record(|record| {
+        etcd.for_each_record(names.as_deref(), |record| {
             if !matches(filter, &record) {
                 return;
             }
