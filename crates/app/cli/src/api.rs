@@ -26,6 +26,9 @@ pub struct ServerConnectionArgs {
     pub json: bool,
 }
 
+/// The number of items that a command requests at a time.
+const PAGE_SIZE: usize = 1_000;
+
 /// Sends a `GET` request for `path` to the selected server, and returns the body.
 pub fn fetch(
     options: &ServerOptions,
@@ -35,33 +38,53 @@ pub fn fetch(
     AdminApiAddress::find(options, server.at.as_deref())?.get(path)
 }
 
-/// Fetches the items of an endpoint that contain `text`, from the position `after`. With `--json`, the
-/// caller handles pagination, so this fetches one page. Also returns the body of the first page.
-pub(crate) fn fetch_items<T: DeserializeOwned>(
+/// Returns the path of an endpoint's items that contain `text` and match the `filters`.
+pub(crate) fn search_path(
     options: &ServerOptions,
     server: &ServerConnectionArgs,
     endpoint: &str,
     text: Option<&String>,
-    after: Option<&String>,
     filters: &[(&str, Option<&String>)],
-) -> anyhow::Result<(ListPage<T>, String)> {
-    let path = |text: Option<&String>, after: Option<&String>| {
-        let limit = "1000".to_owned();
-        let own = [("q", text), ("limit", Some(&limit)), ("after", after)];
+) -> anyhow::Result<String> {
+    let path = |text: Option<&String>| {
+        let limit = PAGE_SIZE.to_string();
+        let own = [("q", text), ("limit", Some(&limit))];
         api_path(endpoint, &[&own, filters].concat())
     };
-    let text = search_text(options, server, text, &path(text, None))?;
-    let body = fetch(options, server, &path(text.as_ref(), after))?;
-    let mut list: ListPage<T> = parse_response(&body)?;
-    while let Some(next) = list.next.take()
-        && !server.json
-    {
-        let body = fetch(options, server, &path(text.as_ref(), Some(&next)))?;
-        let more: ListPage<T> = parse_response(&body)?;
-        list.items.extend(more.items);
-        list.next = more.next;
+    let text = search_text(options, server, text, &path(text))?;
+    Ok(path(text.as_ref()))
+}
+
+/// Prints the list at `path` from the position `after`, each page as soon as it has arrived, and returns
+/// the number of items. `format` returns a heading and the rows. With `--json`, the caller handles
+/// pagination, so this prints one page.
+pub(crate) fn show_pages<T: DeserializeOwned>(
+    options: &ServerOptions,
+    server: &ServerConnectionArgs,
+    path: &str,
+    mut after: Option<String>,
+    mut format: impl FnMut(&ListPage<T>) -> Vec<String>,
+) -> anyhow::Result<usize> {
+    let address = AdminApiAddress::find(options, server.at.as_deref())?;
+    let mut count = 0;
+    loop {
+        let body = match &after {
+            Some(after) => address.get(&format!("{path}&after={}", escaped(after)))?,
+            None => address.get(path)?,
+        };
+        let page: ListPage<T> = parse_response(&body)?;
+        let lines = format(&page);
+        if count == 0 {
+            show(server, &body, lines);
+        } else if !page.items.is_empty() {
+            print(&escape_lines(&lines[1..]).join("\n"));
+        }
+        count += page.items.len();
+        after = page.next;
+        if after.is_none() || server.json {
+            return Ok(count);
+        }
     }
-    Ok((list, body))
 }
 
 /// Returns the text to search for. `list` and `ls` ask for all items instead, unless the search at
@@ -118,14 +141,19 @@ pub fn show(server: &ServerConnectionArgs, body: &str, lines: Vec<String>) {
     if server.json {
         return print(body);
     }
+    let mut lines = escape_lines(&lines);
     let is_bold = !is_plain() && std::io::stdout().is_terminal();
-    let lines = lines.iter().enumerate().map(|(index, line)| {
+    if is_bold && let Some(first) = lines.first_mut() {
+        *first = format!("\u{1b}[1m{first}\u{1b}[0m");
+    }
+    print(&lines.join("\n"));
+}
+
+fn escape_lines(lines: &[String]) -> Vec<String> {
+    let escape = |line: &String| {
         let mut shown = String::with_capacity(line.len());
         log::escape(line, &mut shown);
-        match index {
-            0 if is_bold => format!("\u{1b}[1m{shown}\u{1b}[0m"),
-            _ => shown,
-        }
-    });
-    print(&lines.collect::<Vec<_>>().join("\n"));
+        shown
+    };
+    lines.iter().map(escape).collect()
 }

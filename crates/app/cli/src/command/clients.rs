@@ -2,7 +2,7 @@
 
 use portolan_daemon::ServerOptions;
 
-use crate::api::{ServerConnectionArgs, fetch_items, show};
+use crate::api::{ServerConnectionArgs, search_path, show_pages};
 use crate::show::clients::show_clients;
 use crate::terminal::print_error;
 
@@ -20,16 +20,11 @@ pub(super) struct ClientsArgs {
 
 /// Runs `portolan clients`.
 pub(super) fn run(options: &ServerOptions, args: &ClientsArgs) -> anyhow::Result<()> {
-    let (list, body) = fetch_items(
-        options,
-        &args.server,
-        "clients",
-        args.text.as_ref(),
-        args.after.as_ref(),
-        &[],
-    )?;
-    show(&args.server, &body, show_clients(&list.items));
-    if list.items.is_empty() && !args.server.json {
+    let path = search_path(options, &args.server, "clients", args.text.as_ref(), &[])?;
+    let count = show_pages(options, &args.server, &path, args.after.clone(), |page| {
+        show_clients(&page.items)
+    })?;
+    if count == 0 && !args.server.json {
         print_error(
             "No clients found. A client appears with its first query, if the configuration contains \
              clients, blocklist or querylog.",

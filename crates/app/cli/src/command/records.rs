@@ -2,7 +2,7 @@
 
 use portolan_daemon::ServerOptions;
 
-use crate::api::{ServerConnectionArgs, fetch_items, show};
+use crate::api::{ServerConnectionArgs, search_path, show_pages};
 use crate::exit::EXIT_NO_RECORDS;
 use crate::show::show_records;
 use crate::terminal::print_error;
@@ -36,21 +36,22 @@ pub(super) fn run(options: &ServerOptions, args: &RecordsArgs) -> anyhow::Result
         ("host", args.host.as_ref()),
         ("state", state.as_ref()),
     ];
-    let (list, body) = fetch_items(
+    let path = search_path(
         options,
         &args.server,
         "records",
         args.text.as_ref(),
-        args.after.as_ref(),
         &filters,
     )?;
-    show(&args.server, &body, show_records(&list));
-    if list.items.is_empty() && !args.server.json {
+    let count = show_pages(
+        options,
+        &args.server,
+        &path,
+        args.after.clone(),
+        show_records,
+    )?;
+    if count == 0 && !args.server.json {
         print_error("No records found. Run portolan explain NAME to see why a name has none.");
     }
-    Ok(if list.items.is_empty() {
-        EXIT_NO_RECORDS
-    } else {
-        0
-    })
+    Ok(if count == 0 { EXIT_NO_RECORDS } else { 0 })
 }

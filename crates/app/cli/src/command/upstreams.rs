@@ -3,18 +3,24 @@
 use portolan_daemon::ServerOptions;
 use portolan_inspection::{ListPage, UpstreamItem};
 
-use crate::api::{ServerConnectionArgs, api_path, fetch, parse_response, show};
+use crate::api::{ServerConnectionArgs, search_path, show_pages};
 use crate::exit::EXIT_DEGRADED;
 use crate::show::columns::table;
 
 /// Runs `portolan upstreams`.
 pub(super) fn run(options: &ServerOptions, server: &ServerConnectionArgs) -> anyhow::Result<u8> {
-    let limit = "1000".to_owned();
-    let path = api_path("upstreams", &[("limit", Some(&limit))]);
-    let body = fetch(options, server, &path)?;
-    let list: ListPage<UpstreamItem> = parse_response(&body)?;
-    show(server, &body, show_upstreams(&list));
-    let is_any_down = list.items.iter().any(|upstream| upstream.state == "down");
+    let path = search_path(options, server, "upstreams", None, &[])?;
+    let mut is_any_down = false;
+    show_pages(
+        options,
+        server,
+        &path,
+        None,
+        |page: &ListPage<UpstreamItem>| {
+            is_any_down |= page.items.iter().any(|upstream| upstream.state == "down");
+            show_upstreams(page)
+        },
+    )?;
     Ok(if is_any_down { EXIT_DEGRADED } else { 0 })
 }
 
