@@ -23,6 +23,8 @@ pub(crate) struct ZoneRecords {
     /// base, and the stored serial is used instead.
     pub(crate) serial_base: Option<u32>,
     pub(crate) totals: ZoneTotals,
+    /// The sum of [`memory_of`] all names.
+    pub(crate) memory: usize,
 }
 
 /// The number and size of some records.
@@ -53,6 +55,7 @@ impl ZoneRecords {
             serial: None,
             serial_base: None,
             totals: ZoneTotals::default(),
+            memory: 0,
         }
     }
 
@@ -63,6 +66,7 @@ impl ZoneRecords {
         records.serial = Some(zone.soa().serial);
         for (name, set) in zone.rrsets() {
             records.origins.insert(&name, set.rtype(), origin);
+            records.memory += rrset_memory(&name, set);
             records.totals.records += set.len();
             records.totals.bytes += set.as_wire().len() + set.len() * name.as_wire().len();
         }
@@ -113,6 +117,8 @@ impl ZoneRecords {
         for (name, sets) in &change.names {
             let old = self.rrsets(name);
             self.totals = self.totals.replacing(name, &old, sets);
+            self.memory =
+                (self.memory + memory_of(name, sets)).saturating_sub(memory_of(name, &old));
             for set in &old {
                 self.origins.remove(name, set.rtype());
             }
@@ -195,6 +201,17 @@ impl ZoneTotals {
     }
 }
 
+/// Estimates the memory of the RRsets of a name, with their share of the served zone.
+pub(crate) fn memory_of(name: &Name, sets: &[DynamicRrset]) -> usize {
+    sets.iter()
+        .map(|set| rrset_memory(name, set.rrset.borrowed()))
+        .sum()
+}
+
+fn rrset_memory(name: &Name, set: RrsetRef<'_>) -> usize {
+    RRSET_BYTES + (name.as_wire().len() + set.as_wire().len()) * 5 / 4
+}
+
 /// Encodes an RRset. No value may exceed 65,535 bytes.
 pub(crate) fn encode_rrset<'a>(
     rtype: Rtype,
@@ -231,6 +248,9 @@ pub(crate) fn soa_serial(rdata: &[u8]) -> Option<u32> {
 pub(crate) fn unix_seconds(time: SystemTime) -> u64 {
     time.duration_since(UNIX_EPOCH).map_or(0, |it| it.as_secs())
 }
+
+/// The memory of an RRset without its name and its records.
+const RRSET_BYTES: usize = 280;
 
 /// The size of the five numbers that end an SOA record, of which the serial is the first.
 const SOA_NUMBERS: usize = 20;

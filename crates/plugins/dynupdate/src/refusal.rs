@@ -42,7 +42,7 @@ pub enum RefusalKind {
     Conflict,
     /// The change exceeds a limit on the size of an update or RRset. HTTP 400.
     TooLarge,
-    /// The change exceeds `max_records` or `max_bytes`. HTTP 409.
+    /// The change exceeds `max_records`, `max_bytes` or the memory. HTTP 409.
     ZoneFull,
     /// The zone is loading, or too many changes are waiting. HTTP 503.
     NotReady,

@@ -25,6 +25,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use portolan_console::editor::RecordEdit;
+use portolan_memory::GrowthBudget;
 use portolan_proto::{Name, Rtype, UpdateMessage};
 use portolan_zone::{OtherRrsets, newest, seconds_since_2026};
 
@@ -32,7 +33,7 @@ use self::draft::ZoneDraft;
 use self::restore::RestoredNames;
 use crate::limits::ZoneLimits;
 use crate::records::{
-    ChangeOrigin, DynamicRrset, ZoneChange, ZoneRecords, ZoneTotals, unix_seconds,
+    ChangeOrigin, DynamicRrset, ZoneChange, ZoneRecords, ZoneTotals, memory_of, unix_seconds,
 };
 use crate::refusal::{Refusal, RefusalKind};
 use crate::store::StoreProperties;
@@ -81,6 +82,7 @@ pub(crate) struct BatchPlanner<'a> {
     totals: ZoneTotals,
     /// An upper bound of the size of `change` in the store.
     stored_bytes: usize,
+    memory: GrowthBudget,
 }
 
 impl<'a> BatchPlanner<'a> {
@@ -101,6 +103,7 @@ impl<'a> BatchPlanner<'a> {
             },
             totals: records.totals,
             stored_bytes: 0,
+            memory: GrowthBudget::new(records.memory),
         }
     }
 
@@ -155,6 +158,10 @@ impl<'a> BatchPlanner<'a> {
         let Some(stored_bytes) = self.checked_size(&outcome.names)? else {
             return Ok(None);
         };
+        // A restore has checked the memory for all its steps.
+        if !matches!(request, ChangeRequest::Restore(_)) {
+            self.spend_memory(&outcome.names)?;
+        }
 
         // RFC 2136 section 3.6: increment the serial, unless the update has set it.
         let time = unix_seconds(context.origin.time) & u64::from(u32::MAX);
@@ -213,6 +220,30 @@ impl<'a> BatchPlanner<'a> {
         let reason = format!("the zone would exceed its limit of {limit} {unit} ({property})");
         let hint = format!("Delete some records, or raise {property} in dynupdate.");
         Err(Refusal::new(RefusalKind::ZoneFull, reason).with_hint(hint))
+    }
+
+    /// Counts the memory that `names` add, unless it does not fit.
+    fn spend_memory(&mut self, names: &BTreeMap<Name, Vec<DynamicRrset>>) -> Result<(), Refusal> {
+        let before: usize = names
+            .keys()
+            .map(|name| memory_of(name, &self.rrsets(name)))
+            .sum();
+        let after: usize = names.iter().map(|(name, sets)| memory_of(name, sets)).sum();
+        let growth = after.saturating_sub(before);
+        if growth == 0 {
+            return Ok(());
+        }
+        self.memory.spend(growth).map_err(|error| {
+            let hint = format!(
+                "Raise the memory limit of {} MiB, or delete some records.",
+                error.limit_mib
+            );
+            Refusal::new(
+                RefusalKind::ZoneFull,
+                "there is not enough memory for more records",
+            )
+            .with_hint(hint)
+        })
     }
 
     /// Returns the size of the commit with `names` added, or `None` if they need their own commit.

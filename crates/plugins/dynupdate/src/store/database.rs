@@ -4,15 +4,17 @@
 //! its base, and `names` the RRsets of each zone and name in the form of [`super::format`]. Names
 //! in keys are in wire form. `serial_bases` is optional.
 
+use std::ops::ControlFlow;
 use std::path::Path;
 
+use portolan_memory::{GrowthBudget, NotEnoughMemory};
 use portolan_proto::Name;
 use portolan_state::{Database, DatabaseError, DatabaseFormat};
-use redb::{ReadableTable as _, TableDefinition, TableError};
+use redb::{ReadTransaction, ReadableTable as _, TableDefinition, TableError};
 
 use super::StoredContent;
 use super::format::{decode_rrsets, encode_rrsets};
-use crate::records::{ZoneChange, ZoneRecords};
+use crate::records::{DynamicRrset, ZoneChange, ZoneRecords, memory_of};
 
 /// An open database. Other processes cannot open the file meanwhile.
 #[derive(Debug)]
@@ -34,8 +36,8 @@ const SERIALS: TableDefinition<'_, &[u8], u32> = TableDefinition::new("serials")
 
 const SERIAL_BASES: TableDefinition<'_, &[u8], u32> = TableDefinition::new("serial_bases");
 
-/// The number of names that are decoded at a time, which limits the memory that a load needs.
-const BATCH_NAMES: usize = 1_024;
+/// The memory of the names that are decoded at a time.
+const BATCH_BYTES: usize = 256 << 10;
 
 const NAMES: TableDefinition<'_, (&[u8], &[u8]), &[u8]> = TableDefinition::new("names");
 
@@ -64,6 +66,30 @@ impl RecordDatabase {
         }
     }
 
+    /// Returns the reason why a zone does not fit into the memory, if it does not. Unlike a read that is
+    /// given up halfway, this leaves the memory to other loads.
+    pub(super) fn memory_refusal(
+        &self,
+        apex: &Name,
+    ) -> Result<Option<NotEnoughMemory>, DatabaseError> {
+        let mut budget = GrowthBudget::default();
+        let mut refusal = None;
+        self.0.read(|transaction| {
+            for_each_name(transaction, apex, |name, sets| {
+                refusal = budget.spend(memory_of(&name, &sets)).err();
+                if refusal.is_some() {
+                    ControlFlow::Break(())
+                } else {
+                    ControlFlow::Continue(())
+                }
+            })
+        })?;
+        if refusal.is_some() {
+            budget.give_up();
+        }
+        Ok(refusal)
+    }
+
     /// Reads a whole zone.
     pub(super) fn read(&self, apex: &Name) -> Result<ZoneRecords, DatabaseError> {
         self.0.read(|transaction| {
@@ -77,20 +103,17 @@ impl RecordDatabase {
                 ..ZoneChange::default()
             };
             let mut records = ZoneRecords::new(apex.clone());
-            // No name in wire form starts with the byte 255.
-            let keys = (apex.as_wire(), &[0_u8][..])..(apex.as_wire(), &[255_u8][..]);
-            let table = transaction.open_table(NAMES)?;
-            for row in table.range(keys)? {
-                let (key, json) = row?;
-                let name = Name::from_wire(key.value().1).map_err(DatabaseError::damaged)?;
-                let sets = decode_rrsets(json.value(), name == *apex)
-                    .map_err(|cause| DatabaseError::damaged(format!("{name}: {cause}")))?;
+            let mut batch_bytes = 0;
+            for_each_name(transaction, apex, |name, sets| {
+                batch_bytes += memory_of(&name, &sets);
                 batch.names.insert(name, sets);
-                if batch.names.len() == BATCH_NAMES {
+                if batch_bytes >= BATCH_BYTES {
                     records.apply(&batch);
                     batch.names.clear();
+                    batch_bytes = 0;
                 }
-            }
+                ControlFlow::Continue(())
+            })?;
             records.apply(&batch);
             Ok(records)
         })
@@ -120,4 +143,24 @@ impl RecordDatabase {
             Ok(())
         })
     }
+}
+
+/// Decodes the names of a zone, and calls `visit` with each one until it breaks.
+fn for_each_name(
+    transaction: &ReadTransaction,
+    apex: &Name,
+    mut visit: impl FnMut(Name, Vec<DynamicRrset>) -> ControlFlow<()>,
+) -> Result<(), DatabaseError> {
+    // No name in wire form starts with the byte 255.
+    let keys = (apex.as_wire(), &[0_u8][..])..(apex.as_wire(), &[255_u8][..]);
+    for row in transaction.open_table(NAMES)?.range(keys)? {
+        let (key, json) = row?;
+        let name = Name::from_wire(key.value().1).map_err(DatabaseError::damaged)?;
+        let sets = decode_rrsets(json.value(), name == *apex)
+            .map_err(|cause| DatabaseError::damaged(format!("{name}: {cause}")))?;
+        if visit(name, sets).is_break() {
+            break;
+        }
+    }
+    Ok(())
 }

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
+use portolan_memory::cgroup_limit;
 use portolan_problems::ProblemReporter;
 use portolan_proto::Name;
 use portolan_state::{DatabaseError, StateDirectory, UnusableDirectory, set_aside};
@@ -150,7 +151,12 @@ impl EmbeddedStore {
         };
         let apex = self.zone.apex.clone();
         let openings_at_last_read = self.openings_at_last_read;
+        // A zone that is served already has been measured, and may only be read again after an error.
+        let is_new = !*self.zone.is_loaded.borrow();
         let read = move || {
+            if is_new && openings_at_last_read.is_none() {
+                file.ensure_room_for(&apex)?;
+            }
             file.with("open", |database| {
                 database.check()?;
                 let openings = Some(file.openings.load(Ordering::Relaxed));
@@ -298,6 +304,26 @@ impl DatabaseFiles {
 }
 
 impl DatabaseFile {
+    /// Fails if a zone of the file does not fit into the memory limit. This blocks.
+    fn ensure_room_for(&self, apex: &Name) -> Result<(), StoreError> {
+        // Measuring takes nearly as long as reading.
+        if cgroup_limit().is_none() {
+            return Ok(());
+        }
+        let Some(refusal) = self.with("open", |database| database.memory_refusal(apex))? else {
+            return Ok(());
+        };
+        let cause = format!(
+            "there is not enough memory for the records in {}",
+            self.path.display()
+        );
+        let remedy = format!(
+            "The file is intact. Raise the memory limit of {} MiB. After that, you can delete records and lower it again.",
+            refusal.limit_mib
+        );
+        Err(StoreError::new(cause, remedy))
+    }
+
     /// Sets the file aside if it is damaged, and creates an empty one. This blocks.
     fn replace_damaged(&self) -> Result<(), StoreError> {
         let mut slot = self.database.lock();
