@@ -1,6 +1,7 @@
 //! Assembles a block's zones: merges the zones of its directives with its local names, and
 //! publishes the result as numbered versions. The caller supplies the time.
 
+mod admission;
 mod assembled;
 mod divergence;
 mod draft;
@@ -365,18 +366,22 @@ impl ZoneAssembler {
             self.current.remove(&apex);
             self.zones.remove(&apex);
             self.serials.clear_problem(&apex);
+            if let Some(signers) = &mut self.signers {
+                signers.forget_refusal(&apex);
+            }
             touched.insert(apex);
         }
 
         for (apex, zone) in directive_zones.iter() {
             let origin = origins.get(apex).copied().unwrap_or_default();
+            let admitted = zone.and_then(|base| self.admit(base, restructured.contains(apex)));
             let known = if restructured.contains(apex) {
                 None
             } else {
                 self.zones.get(apex).filter(|known| known.origin == origin)
             };
-            match zone {
-                Ok(base) if known.is_none_or(|known| !Arc::ptr_eq(&known.base, base)) => {
+            match admitted {
+                Ok(ref base) if known.is_none_or(|known| !Arc::ptr_eq(&known.base, base)) => {
                     let assembled = self.assemble(apex, base, origin);
                     self.zones.insert(apex.clone(), assembled);
                     self.current.insert(apex.clone(), Ok(Arc::clone(base)));

@@ -122,6 +122,10 @@ impl RecordTree {
         node_change(key, sets)
     }
 
+    pub(crate) fn names(&self) -> &NameTree {
+        &self.tree
+    }
+
     /// Returns the node with this key if it has exactly these RRsets.
     pub(crate) fn equal_node(&self, key: &NameSortKey, sets: &[Rrset]) -> Option<Arc<ZoneNode>> {
         let node = &self.tree.leaf_from(key.octets()).first()?.node;

@@ -96,6 +96,16 @@ pub(crate) enum NameSearchResult<'t> {
 pub(crate) type ZoneNodeChange = (NameSortKey, Option<Arc<ZoneNode>>);
 
 impl ZoneNode {
+    /// Estimates the most memory that a changed copy takes while it is put into a tree.
+    pub(crate) fn copy_memory(&self) -> usize {
+        let sets: usize = self
+            .sets
+            .iter()
+            .map(|set| size_of::<Rrset>() + set.borrowed().as_wire().len())
+            .sum();
+        160 + 2 * self.key.octets().len() + sets
+    }
+
     pub(crate) fn set(&self, rtype: Rtype) -> Option<RrsetRef<'_>> {
         let at = self.sets.binary_search_by_key(&rtype, Rrset::rtype).ok()?;
         self.sets.get(at).map(Rrset::borrowed)

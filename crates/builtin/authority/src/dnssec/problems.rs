@@ -3,6 +3,7 @@
 use std::time::{Duration, UNIX_EPOCH};
 
 use portolan_corefile::source::LocalDataKind;
+use portolan_memory::NotEnoughMemory;
 use portolan_problems::{Problem, ProblemKind};
 use portolan_proto::{Name, Rtype};
 use portolan_zone::dnssec::{InactiveKeyDiagnostic, SignError};
@@ -125,6 +126,35 @@ pub(super) fn exposed_key(path: &str) -> Problem {
     .with_detail("Anyone who reads it can forge answers for the zone.")
     .with_remedy("Give the file to the user that the server runs as, and run chmod o-r on it.")
     .with_plugin("dnssec")
+}
+
+/// Builds the problem report for a version of a zone whose NSEC records do not fit into the memory.
+pub(super) fn chain_too_large(apex: &Name, error: NotEnoughMemory, is_served: bool) -> Problem {
+    let detail = if is_served {
+        "Its previous version is served."
+    } else {
+        "Its queries get SERVFAIL."
+    };
+    too_large(apex, "names", error).with_detail(detail)
+}
+
+/// Builds the problem report for a zone whose signatures for secondaries do not fit into the memory.
+pub(super) fn transfer_too_large(apex: &Name, error: NotEnoughMemory) -> Problem {
+    too_large(apex, "transfers", error).with_detail(
+        "Queries are answered. Secondaries keep the version that they have, until it expires.",
+    )
+}
+
+fn too_large(apex: &Name, part: &str, error: NotEnoughMemory) -> Problem {
+    let what = format!("{part} of {}", subject(apex));
+    let title = format!("There is not enough memory to sign the {what}.");
+    Problem::new(CANNOT_SIGN, what, title)
+        .with_remedy(format!(
+            "Raise the memory limit of {} MiB, or make the zone smaller.",
+            error.limit_mib
+        ))
+        .with_plugin("dnssec")
+        .with_zone(apex)
 }
 
 fn unsigned(apex: &Name) -> Problem {

@@ -4,12 +4,13 @@ mod metrics;
 mod signers;
 mod versions;
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::time::{Duration, UNIX_EPOCH};
 
 use anyhow::Context as _;
 use parking_lot::Mutex;
 use portolan_corefile::position::Located;
+use portolan_memory::cgroup_limit;
 use portolan_metrics::GaugeShare;
 use portolan_problems::ProblemReporter;
 use portolan_runtime::clock::unix_seconds;
@@ -310,8 +311,19 @@ fn resize_cache(cache: &SignatureCache, zones: &ZoneMap, capacity: u32) {
         .filter(|zone| zone.signer().is_some())
         .map(|zone| zone.record_count())
         .sum();
-    cache.set_capacity(records.saturating_add(capacity as usize));
+    let added = records.min(*MAX_ADDED_SIGNATURES);
+    cache.set_capacity(added.saturating_add(capacity as usize));
 }
+
+/// The number of signatures by which the zones may enlarge a cache. They take an eighth of a memory limit.
+static MAX_ADDED_SIGNATURES: LazyLock<usize> = LazyLock::new(|| {
+    cgroup_limit()
+        .and_then(|limit| usize::try_from(limit / 8 / CACHED_SIGNATURE_BYTES).ok())
+        .unwrap_or(usize::MAX)
+});
+
+/// The memory of the cached signature of a small RRset.
+const CACHED_SIGNATURE_BYTES: u64 = 350;
 
 /// The interval at which the clock and the key files are checked.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);

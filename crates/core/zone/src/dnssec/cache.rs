@@ -45,6 +45,11 @@ impl SignatureCache {
         self.0.len()
     }
 
+    /// Returns whether the cache has fewer entries than even the smallest one can hold.
+    pub(super) fn is_small(&self) -> bool {
+        self.entries() < MIN_CAPACITY
+    }
+
     /// Returns the cached signatures of an RRset, or `None` if they are missing or due for renewal.
     pub(super) fn get_fresh(&self, set: &CanonicalRrset, now: u32) -> Option<Arc<RrsetSignatures>> {
         self.0

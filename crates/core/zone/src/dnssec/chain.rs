@@ -9,9 +9,9 @@ use portolan_proto::{Name, Rrset, RrsetRef, Rtype};
 use super::nsec;
 use super::signer::ZoneSigner;
 use crate::key::NameSortKey;
-use crate::tree::{ZoneNode, ZoneNodeChange};
+use crate::tree::{NameTree, ZoneNode, ZoneNodeChange};
 use crate::zone::is_cut;
-use crate::{Zone, fields};
+use crate::{RecordTree, Zone, fields};
 
 /// A zone with its DNSSEC keys and NSEC chain added, but without signatures.
 #[derive(Clone, Debug)]
@@ -65,6 +65,25 @@ impl NsecChainedZone {
         }
     }
 
+    /// Estimates the memory that the chain of `base` and of the records in `feeds` takes, beside that of
+    /// the previous version `before`.
+    pub fn added_memory<'a>(
+        base: &'a Zone,
+        feeds: impl Iterator<Item = &'a RecordTree>,
+        before: Option<&Self>,
+    ) -> usize {
+        let is_unchanged = |node: &ZoneNode| {
+            before.is_some_and(|before| before.plain.tree().node(node.key.octets()) == Some(node))
+        };
+        feeds
+            .map(RecordTree::names)
+            .chain([base.tree()])
+            .flat_map(NameTree::nodes)
+            .filter(|node| !is_unchanged(node))
+            .map(|node| linked_memory(node, base.apex()))
+            .sum()
+    }
+
     /// Returns the zone with keys and NSEC records, from which queries are answered.
     pub fn zone(&self) -> &Zone {
         &self.zone
@@ -98,6 +117,11 @@ impl NsecChainedZone {
         });
         flow.is_continue().then_some(keys)
     }
+}
+
+/// Estimates the most memory that a name takes while it is copied with its NSEC record.
+fn linked_memory(node: &ZoneNode, apex: &Name) -> usize {
+    node.copy_memory() + size_of::<Rrset>() + 12 + node.key.octets().len() + apex.as_wire().len()
 }
 
 /// Returns a copy of `node` with its NSEC record and, at the apex, the keys. Returns `None` if no

@@ -8,7 +8,9 @@ use portolan_proto::{Rrset, RrsetRef, Rtype};
 use super::canonical::CanonicalRrset;
 use super::chain::replace_rrset;
 use super::nsec;
+use super::signer::ZoneSigner;
 use crate::Zone;
+use crate::key::NameSortKey;
 use crate::tree::ZoneNode;
 
 /// A version of a zone with all of its signatures.
@@ -34,25 +36,14 @@ impl SignedZone {
     ) -> Option<Self> {
         let signer = chained.signer()?;
         let before = before.filter(|before| before.chained.signer() == Some(signer));
-        let mut names = Vec::new();
-        if let Some(before) = before {
-            let _: ControlFlow<()> = before.chained.tree().compare(chained.tree(), |was, is| {
-                names.extend(was.or(is).map(|node| (&node.key, is)));
-                ControlFlow::Continue(())
+        let names = changed_names(chained, before);
+        if let Some(before) = before
+            && names.is_empty()
+        {
+            return Some(Self {
+                chained: Arc::clone(chained),
+                ..before.clone()
             });
-            if names.is_empty() {
-                return Some(Self {
-                    chained: Arc::clone(chained),
-                    ..before.clone()
-                });
-            }
-        } else {
-            names.extend(
-                chained
-                    .tree()
-                    .nodes()
-                    .map(|node| (&node.key, Some(&**node))),
-            );
         }
         let mut expiry = before.map_or(u32::MAX, |before| before.expiry);
         let mut changes = Vec::with_capacity(names.len());
@@ -74,6 +65,19 @@ impl SignedZone {
         })
     }
 
+    /// Estimates the memory that signing `chained` takes beside the previous version `before`.
+    pub fn added_memory(chained: &Zone, before: Option<&Self>) -> usize {
+        let Some(signer) = chained.signer() else {
+            return 0;
+        };
+        let before = before.filter(|before| before.chained.signer() == Some(signer));
+        changed_names(chained, before)
+            .into_iter()
+            .filter_map(|(_, node)| node)
+            .map(|node| signed_memory(node, signer))
+            .sum()
+    }
+
     /// Returns the zone with its signatures.
     pub fn zone(&self) -> &Arc<Zone> {
         &self.zone
@@ -83,6 +87,36 @@ impl SignedZone {
     pub fn expiry(&self) -> u32 {
         self.expiry
     }
+}
+
+/// Returns the names that differ from those of `before`, with their nodes unless they were removed.
+fn changed_names<'z>(
+    chained: &'z Zone,
+    before: Option<&'z SignedZone>,
+) -> Vec<(&'z NameSortKey, Option<&'z ZoneNode>)> {
+    let Some(before) = before else {
+        return chained
+            .tree()
+            .nodes()
+            .map(|node| (&node.key, Some(&**node)))
+            .collect();
+    };
+    let mut names = Vec::new();
+    let _: ControlFlow<()> = before.chained.tree().compare(chained.tree(), |was, is| {
+        names.extend(was.or(is).map(|node| (&node.key, is)));
+        ControlFlow::Continue(())
+    });
+    names
+}
+
+/// Estimates the most memory that a name takes while it is copied with its signatures.
+fn signed_memory(node: &ZoneNode, signer: &ZoneSigner) -> usize {
+    let signatures: usize = node
+        .sets
+        .iter()
+        .map(|set| signer.signature_bytes(set.rtype()))
+        .sum();
+    node.copy_memory() + size_of::<Rrset>() + signatures
 }
 
 /// Returns a copy of `node` with its signatures, and lowers `expiry` to their earliest expiration.
@@ -100,7 +134,7 @@ fn sign_node(zone: &Zone, node: &ZoneNode, expiry: &mut u32, now: u32) -> Option
         let ttl = set.ttl();
         let mut rdata = set.borrowed().rdata();
         canonical.fill(signer.identity(rtype), &owner, rtype, ttl, &mut rdata);
-        let signatures = signer.sign(&canonical, now).ok()?;
+        let signatures = signer.sign_for_transfer(&canonical, now).ok()?;
         *expiry = signatures.expiry.min(*expiry);
         for rdata in &signatures.rdata {
             Rrset::write_record(&mut octets, Rtype::RRSIG, ttl, rdata);

@@ -185,11 +185,40 @@ impl ZoneSigner {
         self.keys_for(rtype).digest
     }
 
+    /// Returns the size of the RRSIG records for an RRset of a type.
+    pub(super) fn signature_bytes(&self, rtype: Rtype) -> usize {
+        // RFC 4034 §3.1: 18 octets precede the signer's name. No signature is longer than its key.
+        let fixed = 12 + 18 + self.apex.as_wire().len();
+        self.keys_for(rtype)
+            .keys
+            .iter()
+            .map(|key| fixed + key.dnskey.len().max(64))
+            .sum()
+    }
+
     /// Returns the signatures of an RRset from the cache, or creates and caches them.
     pub(super) fn sign(
         &self,
         set: &CanonicalRrset,
         now: u32,
+    ) -> Result<Arc<RrsetSignatures>, SignError> {
+        self.sign_and_cache(set, now, true)
+    }
+
+    /// Like [`Self::sign`], but fills only a small cache. A large zone would have all signatures twice.
+    pub(super) fn sign_for_transfer(
+        &self,
+        set: &CanonicalRrset,
+        now: u32,
+    ) -> Result<Arc<RrsetSignatures>, SignError> {
+        self.sign_and_cache(set, now, self.policy.cache.is_small())
+    }
+
+    fn sign_and_cache(
+        &self,
+        set: &CanonicalRrset,
+        now: u32,
+        is_cached: bool,
     ) -> Result<Arc<RrsetSignatures>, SignError> {
         self.check(now)?;
         if let Some(known) = self.policy.cache.get_fresh(set, now) {
@@ -228,7 +257,9 @@ impl ZoneSigner {
             fresh,
             expiry,
         });
-        self.policy.cache.insert(set, Arc::clone(&signatures));
+        if is_cached {
+            self.policy.cache.insert(set, Arc::clone(&signatures));
+        }
         Ok(signatures)
     }
 

@@ -1,7 +1,9 @@
 //! Creates the signer for each zone of a block.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use portolan_memory::GrowthBudget;
 use portolan_problems::{Problem, ProblemReporter};
 use portolan_proto::Name;
 use portolan_zone::Zone;
@@ -25,6 +27,8 @@ pub(crate) struct SignerFactory {
     /// Counts signatures by zone.
     signatures: IntCounterVec,
     reporter: ProblemReporter,
+    /// The reporters of the zones whose latest version does not fit into the memory.
+    refused: BTreeMap<Name, ProblemReporter>,
 }
 
 impl SignerFactory {
@@ -40,6 +44,7 @@ impl SignerFactory {
             keys,
             signatures,
             reporter: ProblemReporter::new(),
+            refused: BTreeMap::new(),
         }
     }
 
@@ -86,6 +91,29 @@ impl SignerFactory {
             None => self.clear_problem(apex),
         }
         Some(Arc::new(signer))
+    }
+
+    /// Returns whether a zone needs no NSEC chain, or the `bytes` that the chain adds fit into the
+    /// memory. Otherwise raises a problem, which says whether a previous version `is_served`.
+    pub(crate) fn admits(
+        &mut self,
+        apex: &Name,
+        is_served: bool,
+        bytes: impl FnOnce() -> usize,
+    ) -> bool {
+        if self.dnssec.covers(apex)
+            && let Err(error) = GrowthBudget::default().spend(bytes())
+        {
+            let problem = problems::chain_too_large(apex, error, is_served);
+            self.refused.entry(apex.clone()).or_default().raise(problem);
+            return false;
+        }
+        self.forget_refusal(apex);
+        true
+    }
+
+    pub(crate) fn forget_refusal(&mut self, apex: &Name) {
+        self.refused.remove(apex);
     }
 
     /// Clears the problem of a zone that can be signed again, or is no longer served.
