@@ -176,6 +176,7 @@ impl Backups {
             .map(|record| RECORD_BYTES + 4 * record.len())
             .sum();
         ensure_room(settings.compare(&current, &mut report) + zone_bytes)?;
+        settings.ensure_room_for_expressions(&current)?;
         let changes_settings = !report.changes.is_empty();
         let mut steps = Vec::new();
         for part in &parts {

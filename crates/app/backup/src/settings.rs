@@ -1,15 +1,16 @@
 //! Saves, checks and compares the settings of a backup.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use portolan_admin::accounts::password::PRIVATE_PREFIX;
 use portolan_admin::error::{RequestError, failure};
 use portolan_household::backup::{self, RestoreError, SavedSetting};
+use portolan_household::expression::Expression;
 use portolan_household::{Conflict, Edit, Household, SettingKind};
 use portolan_inspection::text::format_timestamp;
-use portolan_memory::{MemoryBudget, NotEnoughMemory};
+use portolan_memory::{GrowthBudget, MemoryBudget, NotEnoughMemory};
 use portolan_runtime::clock::{now, time_of_day};
 use portolan_state::{
     ActiveSetting, MAX_KEY_BYTES, MAX_LIFETIME, MAX_SETTINGS, MAX_VALUE_BYTES, SettingEdits,
@@ -26,6 +27,8 @@ pub(crate) struct RestoredSettings {
     /// The time at which each setting of the file ends, if it does.
     ends: Vec<Option<Instant>>,
     corrections: Corrections,
+    /// The regular expressions of the file's rules.
+    expressions: Vec<Expression>,
     checked_at: Instant,
 }
 
@@ -133,6 +136,7 @@ pub(crate) fn check(
         file: Arc::clone(file),
         ends: saved.iter().map(|setting| setting.ends).collect(),
         corrections: Corrections::new(checked.corrections),
+        expressions: checked.expressions,
         checked_at: now,
     };
     if restored.iter().count() + current.below(PRIVATE_PREFIX, now).count() > MAX_SETTINGS {
@@ -162,6 +166,28 @@ impl RestoredSettings {
                 + setting.map_or(key.len(), |setting| PARSED_BYTES + 2 * text_bytes(&setting));
         }
         bytes
+    }
+
+    /// Checks that the regular expressions which the `current` settings lack fit into the memory.
+    pub(crate) fn ensure_room_for_expressions(
+        &self,
+        current: &SettingsSnapshot,
+    ) -> Result<(), NotEnoughMemory> {
+        let household = Household::of(current, now());
+        let known: HashSet<_> = household
+            .rules()
+            .iter()
+            .filter_map(|rule| rule.names.expression())
+            .collect();
+        let added = self
+            .expressions
+            .iter()
+            .filter(|expression| !known.contains(expression));
+        let mut budget = GrowthBudget::default();
+        budget.spend(added.map(Expression::memory).sum())?;
+        // They are charged when they are compiled.
+        budget.give_up();
+        Ok(())
     }
 
     /// Adds the edits that turn the `current` settings into these.

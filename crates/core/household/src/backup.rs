@@ -5,6 +5,7 @@ use std::time::Instant;
 
 use portolan_state::ActiveSetting;
 
+use crate::expression::Expression;
 use crate::rule::NamePattern;
 use crate::setting::SkippedPart;
 use crate::{Conflict, Edit, Household, Setting, SettingKind};
@@ -27,6 +28,8 @@ pub struct CheckedBackup {
     pub corrections: Vec<Edit>,
     /// Sentences about what is left out or exceeds a limit.
     pub notes: Vec<String>,
+    /// The regular expressions of its rules.
+    pub expressions: Vec<Expression>,
 }
 
 /// The reason why the settings of a backup cannot be restored.
@@ -121,6 +124,12 @@ pub fn check(settings: &[SavedSetting<'_>], now: Instant) -> Result<CheckedBacku
     Ok(CheckedBackup {
         corrections: household.corrections(now),
         notes,
+        expressions: household
+            .rules
+            .iter()
+            .filter_map(|rule| rule.names.expression())
+            .cloned()
+            .collect(),
     })
 }
 

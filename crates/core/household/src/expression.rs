@@ -51,6 +51,12 @@ pub const MAX_AUTOMATON_BYTES: usize = 1 << 20;
 /// The size limit of one compiled regular expression, which also bounds the time to compile it.
 const MAX_COMPILED_BYTES: usize = 64 << 10;
 
+/// The memory of a compiled expression without its states.
+const EXPRESSION_BYTES: usize = 1_000;
+
+/// The memory of a state, in both directions and with its share of the caches of queries.
+const STATE_BYTES: usize = 160;
+
 const MAX_NESTING: u32 = 32;
 
 impl Expression {
@@ -118,6 +124,11 @@ impl Expression {
     /// Fails if its syntax is invalid.
     pub fn syntax(&self) -> Result<ExpressionSyntax, ExpressionError> {
         ExpressionSyntax::parse(self.pattern())
+    }
+
+    /// Estimates the memory of the expression in the index of rules, where queries use it.
+    pub fn memory(&self) -> usize {
+        EXPRESSION_BYTES + STATE_BYTES * self.syntax().map_or(0, |syntax| syntax.state_count())
     }
 
     /// Compiles the expression, unless it is invalid or too complex.

@@ -14,6 +14,7 @@ mod page;
 mod protection;
 mod report;
 pub(crate) mod requests;
+mod rule_list;
 mod status;
 pub(crate) mod text;
 
@@ -46,10 +47,10 @@ use portolan_runtime::clock::now;
 use self::actions::ROUTES;
 use self::allow::AllowControls;
 use self::items::{
-    BlockChangeReport, BlockListItem, BlockPauseItem, BlockRuleItem, GroupItem, NamedClientItem,
-    ServiceItem,
+    BlockChangeReport, BlockListItem, BlockPauseItem, GroupItem, NamedClientItem, ServiceItem,
 };
 use self::report::Reader;
+use self::rule_list::RuleList;
 use crate::BlocklistService;
 
 /// The handler of the requests about blocking.
@@ -87,17 +88,12 @@ impl RoutePlugin for BlocklistService {
             service: self.clone(),
         };
 
-        let rules = handler(state, async |state, request| {
-            respond(paginated(&request.query, state.block_rules(), |rule| {
-                format!(
-                    "{} {} {} {}",
-                    rule.label(),
-                    rule.clients(),
-                    rule.slot().as_str(),
-                    rule.action
-                )
-            }))
-        });
+        let rules = handler(
+            &(self.clone(), RuleList::default()),
+            async |(service, list), request| {
+                respond(list.page(&service.index().household, &request.query))
+            },
+        );
         let pauses = handler(state, async |state, request| {
             respond(paginated(
                 &request.query,
@@ -317,18 +313,6 @@ impl BlockingConsole {
             .iter()
             .map(ServiceItem::from)
             .collect())
-    }
-
-    fn block_rules(&self) -> Vec<BlockRuleItem> {
-        let index = self.service.index();
-        let mut rules: Vec<_> = index
-            .household
-            .rules()
-            .iter()
-            .map(|rule| BlockRuleItem::new(rule, &rule.author))
-            .collect();
-        rules.sort_unstable();
-        rules
     }
 }
 

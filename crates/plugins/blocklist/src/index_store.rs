@@ -21,7 +21,10 @@ use portolan_state::SharedSettings;
 use tokio::runtime::Handle;
 
 use crate::list_pool::ListPool;
-use crate::problems::{CLOCK_RESTRICTS, SERVICE_UNKNOWN, clock_restricts, unknown_services};
+use crate::problems::{
+    CLOCK_RESTRICTS, RULES_TOO_LARGE, SERVICE_UNKNOWN, clock_restricts, rules_too_large,
+    unknown_services,
+};
 
 /// The shared settings, and the [`HouseholdIndex`] that queries read.
 #[derive(Debug)]
@@ -144,6 +147,7 @@ impl IndexStore {
             let (deadline, needs_checks) = {
                 let index = self.current.load();
                 problems.replace(SERVICE_UNKNOWN, unknown_services(&index.unknown_services()));
+                problems.replace(RULES_TOO_LARGE, index.rules.refused.map(rules_too_large));
                 let ends = [index.household.next_end(), index.rules_change];
                 let is_old = index.is_timed && index.built.instant + MAX_AGE <= now();
                 let is_in_doubt = index.built.time.remembered.is_some();

@@ -9,6 +9,7 @@ use portolan_filtering::load::{ListFormat, ListLine, ListLoadError, ParsedList};
 use portolan_household::ListLocation;
 use portolan_household::catalog::CATALOG;
 use portolan_inspection::text::join_abridged;
+use portolan_memory::NotEnoughMemory;
 use portolan_problems::{Problem, ProblemKind};
 use portolan_server::BlockedResponse;
 
@@ -27,6 +28,7 @@ pub(crate) const LIST_BLOCKS_SUFFIX: ProblemKind = ProblemKind::info("list_block
 
 pub(crate) const LIST_NOT_STORED: ProblemKind = ProblemKind::warning("list_not_stored");
 
+pub(crate) const RULES_TOO_LARGE: ProblemKind = ProblemKind::warning("rules_too_large");
 pub(crate) const SERVICE_UNKNOWN: ProblemKind = ProblemKind::warning("service_unknown");
 
 pub(crate) const CLOCK_RESTRICTS: ProblemKind = ProblemKind::warning("clock_restricts");
@@ -45,6 +47,18 @@ pub(crate) fn clock_restricts() -> Problem {
             "Check that the host reaches a time server. Until then, portolan group online GROUP \
              lets a group online.",
         )
+}
+
+/// Describes the `count` rules whose regular expressions do not fit into the memory.
+pub(crate) fn rules_too_large((count, error): (usize, NotEnoughMemory)) -> Problem {
+    let title = "There is not enough memory for all rules with regular expressions.";
+    Problem::new(RULES_TOO_LARGE, "rules", title)
+        .with_plugin(BlockedResponse::PLUGIN)
+        .with_detail(format!("All are kept, but {count} of them have no effect."))
+        .with_remedy(format!(
+            "Raise the memory limit of {} MiB, or remove expressions with large counts such as {{1,63}}.",
+            error.limit_mib
+        ))
 }
 
 /// Describes the services that rules name and the catalog does not have, if there are any.

@@ -83,6 +83,11 @@ impl ExpressionSyntax {
         }
     }
 
+    /// Counts the states of the automaton, roughly.
+    pub(super) fn state_count(&self) -> usize {
+        state_count(&self.0)
+    }
+
     /// Makes up a name that `compiled`, the compiled form of the expression, matches. Where the
     /// expression leaves the domain open, the name gets one that nobody uses.
     pub fn example(&self, compiled: &RegexSet) -> Option<Name> {
@@ -216,6 +221,20 @@ fn short_match(hir: &Hir) -> Option<Vec<u8>> {
         HirKind::Alternation(parts) => parts.iter().filter_map(short_match).min_by_key(Vec::len)?,
     };
     (text.len() < MAX_NAME).then_some(text)
+}
+
+fn state_count(part: &Hir) -> usize {
+    match part.kind() {
+        HirKind::Literal(text) => text.0.len(),
+        // Each repetition is a copy, with a state that may skip it.
+        HirKind::Repetition(repetition) => {
+            let copies = repetition.max.unwrap_or(repetition.min).max(1);
+            (state_count(&repetition.sub) + 1)
+                .saturating_mul(copies as usize)
+                .min(usize::from(u16::MAX))
+        }
+        kind => 1 + kind.subs().iter().map(state_count).sum::<usize>(),
+    }
 }
 
 #[cfg(test)]
