@@ -129,13 +129,14 @@ fn build_and_validate(
     let raw = forward_blocks::merge(raw);
     budget::count_written_zones(&raw, &mut sink);
     let default_port = options.default_port.unwrap_or(DEFAULT_PORT);
-    let blocks: Vec<_> = portolan_expression::with_regex_budget(|| {
+    let mut blocks: Vec<_> = portolan_expression::with_regex_budget(|| {
         raw.iter()
             .map_while(|block| {
                 (!sink.has_stopped()).then(|| build(block, default_port, &env, &mut sink))
             })
             .collect()
     });
+    blocks.shrink_to_fit();
     let mut config = ValidatedConfig {
         log_level: None,
         shutdown_timeout: None,

@@ -14,10 +14,12 @@ use portolan_config::{
     ConfigWarning, LoadedConfig, ServerBlock, ServerBlockScheme, SourcePosition, ValidatedConfig,
 };
 use portolan_forward::{ForwardConfig, UpstreamConfig};
+use portolan_inspection::ActiveConfigSnapshot;
 use portolan_server::bind;
 
 pub use self::finding::ConfigCheckFinding;
 use crate::bindings;
+use crate::generation::memory;
 
 /// The message for a configuration that is invalid only in this environment.
 pub const WOULD_NOT_START: &str = "the server would not start here";
@@ -114,6 +116,9 @@ fn unchangeable_zones(block: &ServerBlock) -> Vec<ConfigWarning> {
 /// the position of its directive.
 fn startup_errors(config: &ValidatedConfig) -> Vec<(SourcePosition, anyhow::Error)> {
     let mut refused = Vec::new();
+    if let Err((position, error)) = memory::ensure_room(config, &ActiveConfigSnapshot::default()) {
+        refused.push((position.clone(), error.into()));
+    }
     for block in &config.blocks {
         // This fails if `except` leaves no address.
         if let Some(first) = block.bind.first()

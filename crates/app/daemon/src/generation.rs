@@ -6,6 +6,7 @@ mod clients;
 mod endpoints;
 mod listeners;
 mod local;
+pub(crate) mod memory;
 mod next;
 mod source_set;
 mod upstreams;

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use anyhow::anyhow;
 use portolan_authority::LocalNameSources;
 use portolan_config as config;
 use portolan_config::{ServerBlock, ServerBlockScheme, ValidatedConfig};
@@ -24,7 +25,7 @@ use super::clients::ClientDirectoryPlan;
 use super::listeners::ListenerSetup;
 use super::local::ServerBlockSources;
 use super::next::{PendingConfigGeneration, StateKeptAcrossReloads};
-use super::upstreams;
+use super::{memory, upstreams};
 use crate::comparison::MemberSetup;
 use crate::hooks::{QueryErrorHook, QueryLogs};
 use crate::pipeline::{ServerBlockPipeline, ZoneServingContext};
@@ -49,6 +50,8 @@ pub(super) struct ConfigGenerationBuilder<'a> {
     routes: BTreeMap<ListenAddr, Vec<(Name, Arc<RuntimeServerBlock>)>>,
     /// The listeners that serve a block with a `prometheus` directive.
     exported: BTreeSet<ListenAddr>,
+    /// The metrics that the other blocks of each listener share, because only their totals are read.
+    unexported: BTreeMap<ListenAddr, Arc<ServerBlockMetrics>>,
     /// The `forward` directives of the previous configuration, whose state may be inherited.
     previous_stanzas: Arc<PreviousForwardStanzas>,
     /// The exclusions that all blocks share.
@@ -77,12 +80,15 @@ impl<'a> ConfigGenerationBuilder<'a> {
             listeners: ListenerSetup::default(),
             routes: BTreeMap::new(),
             exported: BTreeSet::new(),
+            unexported: BTreeMap::new(),
             exclusions: QueryExclusions::default(),
         }
     }
 
     /// Builds the whole configuration, block by block.
     pub(super) async fn build(mut self, config: &ValidatedConfig) -> anyhow::Result<()> {
+        memory::ensure_room(config, &self.services.active_config.load())
+            .map_err(|(position, error)| anyhow!("{position}: {error}"))?;
         self.keys = pipeline::collect_tsig_keys(config);
         self.next.clients = ClientDirectoryPlan::new(config);
         self.next.setup = MemberSetup::from_config(config);
@@ -319,13 +325,16 @@ impl<'a> ConfigGenerationBuilder<'a> {
             });
         }
 
-        let metrics = if block.prometheus.is_some() {
-            self.exported.insert(listener);
-            &self.services.block_metrics.exported
-        } else {
-            &self.services.block_metrics.unexported
-        };
-        metrics.block(&label, &zone, view)
+        let metrics = &self.services.block_metrics;
+        if block.prometheus.is_none() {
+            let shared = self
+                .unexported
+                .entry(listener)
+                .or_insert_with(|| metrics.unexported.block(&label, "", ""));
+            return Arc::clone(shared);
+        }
+        self.exported.insert(listener);
+        metrics.exported.block(&label, &zone, view)
     }
 
     /// Returns the logs of a block. Its metrics are added for each listener.

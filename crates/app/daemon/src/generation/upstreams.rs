@@ -69,7 +69,10 @@ impl RetainedCaches {
     }
 
     fn insert(&mut self, key: CacheIdentity, cache: Arc<forward::ResponseCache>) {
-        let same_zones = self.0.entry(Arc::clone(&key.zones)).or_default();
+        let same_zones = self
+            .0
+            .entry(Arc::clone(&key.zones))
+            .or_insert_with(|| Vec::with_capacity(1));
         same_zones.push(RetainedCache { key, cache });
     }
 }

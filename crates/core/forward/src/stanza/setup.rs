@@ -38,7 +38,9 @@ pub fn setup(
     let lines = written
         .iter()
         .filter_map(|directive| setup_one(scope, directive));
-    merge_lines(lines.collect())
+    let mut stanzas = merge_lines(lines.collect());
+    stanzas.shrink_to_fit();
+    stanzas
 }
 
 fn setup_one(
