@@ -8,6 +8,7 @@ use hyper::body::Incoming;
 use hyper::header::{ACCEPT, RETRY_AFTER, USER_AGENT};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use portolan_client::{BodyLineReader, HttpClient, HttpError, read_body};
+use portolan_memory::NotEnoughMemory;
 use portolan_runtime::Tasks;
 use tokio::time::{Instant, timeout};
 
@@ -37,6 +38,8 @@ pub(crate) struct ObjectListResponse {
     pub(crate) revision: String,
     /// Whether some objects were dropped because of the size limits.
     pub(crate) is_truncated: bool,
+    /// The reason why some new objects were left out, if they did not fit into the memory.
+    pub(crate) refusal: Option<NotEnoughMemory>,
 }
 
 /// The maximum size of a watch event, in bytes.
@@ -109,6 +112,7 @@ impl ApiServerClient {
         known: &ObjectSet,
     ) -> Result<ObjectListResponse, ApiRequestError> {
         let mut list = ObjectListResponse::default();
+        let mut budget = known.budget();
         let mut target = first.to_owned();
         for _ in 0..MAX_PAGES {
             let body = read_body(Box::pin(self.get(&target)).await?, MAX_PAGE);
@@ -117,6 +121,12 @@ impl ApiServerClient {
                 .map_err(|_| ApiRequestError::Timeout)??;
             let page = json::read(&text, kind, &self.keys, &mut |item| {
                 let object = KubeObject::read(kind, item);
+                if known.get(&object.key).is_none()
+                    && let Err(error) = budget.spend(object.memory())
+                {
+                    list.refusal = Some(error);
+                    return;
+                }
                 let same = known.get(&object.key).filter(|it| ***it == object).cloned();
                 list.is_truncated |= list
                     .objects

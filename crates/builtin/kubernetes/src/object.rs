@@ -5,6 +5,7 @@ mod read;
 use std::fmt;
 use std::sync::Arc;
 
+use portolan_memory::GrowthBudget;
 use portolan_text::LabelSelector;
 
 use crate::directive::K8sGateway;
@@ -207,7 +208,32 @@ impl GatewayListenerSelector {
     }
 }
 
+/// The most memory that an object takes with its first name, and that each further name takes.
+const OBJECT_BYTES: usize = 1_800;
+const NAME_BYTES: usize = 400;
+
+impl KubeObject {
+    /// Estimates the most memory that the object and its rows take.
+    pub(crate) fn memory(&self) -> usize {
+        let text = self.labels.iter().chain(self.annotations.iter());
+        let of_text: usize = text
+            .map(|(key, value)| key.len() + value.len() + NAME_BYTES * value.matches(',').count())
+            .sum();
+        let items = match &self.spec {
+            ObjectSpec::Records(records) => records.len(),
+            ObjectSpec::Slice(endpoints) => endpoints.len(),
+            _ => self.hosts.len(),
+        };
+        OBJECT_BYTES + of_text + NAME_BYTES * items.saturating_sub(1)
+    }
+}
+
 impl ObjectSet {
+    /// Returns the budget for adding objects. The known ones count as being of the usual size.
+    pub(crate) fn budget(&self) -> GrowthBudget {
+        GrowthBudget::new(self.0.len() * OBJECT_BYTES)
+    }
+
     pub(crate) fn get(&self, key: &ObjectKey) -> Option<&Arc<KubeObject>> {
         self.0.get(self.search(key).ok()?)
     }

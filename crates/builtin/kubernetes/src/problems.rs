@@ -1,5 +1,6 @@
 //! The problems of Kubernetes sources.
 
+use portolan_memory::NotEnoughMemory;
 use portolan_problems::{Problem, ProblemKind};
 
 use crate::directive::PLUGIN;
@@ -42,11 +43,19 @@ pub(crate) fn forbidden(cluster: &str, resource: Resource) -> Problem {
         .with_remedy(format!("Add to the ClusterRole: {}", resource.rule()))
 }
 
-pub(crate) fn too_many(cluster: &str, resource: Resource) -> Problem {
+pub(crate) fn too_many(
+    cluster: &str,
+    resource: Resource,
+    refusal: Option<NotEnoughMemory>,
+) -> Problem {
     let name = resource.name();
     let title = format!("Kubernetes ({cluster}) has too many objects of the kind {name}.");
+    let detail = match refusal {
+        Some(error) => format!("Some are not read: {error}."),
+        None => format!("Only {MAX_OBJECTS} of them are read."),
+    };
     problem(TOO_MANY, format!("{name} ({cluster})"), title)
-        .with_detail(format!("Only {MAX_OBJECTS} of them are read."))
+        .with_detail(detail)
         .with_remedy(
             "Limit the objects with 'namespaces' or 'resources', or delete some and restart the \
              server.",

@@ -6,6 +6,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use portolan_memory::NotEnoughMemory;
 use portolan_problems::ProblemReporter;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
@@ -142,8 +143,8 @@ impl ResourceKindWatcher {
                     "kind appeared"
                 );
             }
-            if list.is_truncated {
-                self.overflow();
+            if list.is_truncated || list.refusal.is_some() {
+                self.overflow(list.refusal);
             } else {
                 self.reporter.replace(problems::TOO_MANY, []);
             }
@@ -222,6 +223,12 @@ impl ResourceKindWatcher {
             return Ok(());
         }
         let object = KubeObject::read(self.kind, json);
+        if action != "DELETED"
+            && let Err(error) = self.ensure_room_for(&object)
+        {
+            self.overflow(Some(error));
+            return Ok(());
+        }
         let mut has_changed = None;
         self.listing.send_modify(|listing| {
             has_changed = match action {
@@ -232,9 +239,18 @@ impl ResourceKindWatcher {
         match has_changed {
             Some(true) => self.shared.changed.send_replace(()),
             Some(false) => {}
-            None => self.overflow(),
+            None => self.overflow(None),
         }
         Ok(())
+    }
+
+    /// Fails if an object is new, and does not fit into the memory.
+    fn ensure_room_for(&self, object: &KubeObject) -> Result<(), NotEnoughMemory> {
+        let known = &self.listing.borrow().objects;
+        match known.get(&object.key) {
+            Some(_) => Ok(()),
+            None => known.budget().spend(object.memory()),
+        }
     }
 
     /// Replaces all objects at once.
@@ -304,11 +320,11 @@ impl ResourceKindWatcher {
         true
     }
 
-    /// Reports that the limit on objects has been exceeded.
-    fn overflow(&self) {
+    /// Reports that the limit on objects has been exceeded, or that the memory has caused a `refusal`.
+    fn overflow(&self, refusal: Option<NotEnoughMemory>) {
         self.shared
             .increment(&self.shared.families.errors, self.kind, "too_many");
-        let problem = problems::too_many(self.shared.cluster(), self.kind);
+        let problem = problems::too_many(self.shared.cluster(), self.kind, refusal);
         self.reporter.raise_with(problem, |problem| {
             warn!(
                 plugin = PLUGIN,
