@@ -441,14 +441,17 @@ pub(crate) fn records_unshared(unshared: usize, limit: usize, source: Option<&st
         .with_remedy(RAISE_LIMIT)
 }
 
-pub(crate) fn too_many_records(member: &MemberId, records: usize) -> Problem {
+pub(crate) fn too_many_records(member: &MemberId, records: usize, why: RecordRejection) -> Problem {
     let name = member.name();
     let title = format!("The cluster member {name} has more records than this server accepts.");
     problem(RECORD_LIMIT, name, title)
         .with_detail(format!(
             "It has at least {records} records. Changes to its names are ignored."
         ))
-        .with_remedy(RAISE_LIMIT)
+        .with_remedy(match why {
+            RecordRejection::NoMemory => "This server has not enough memory for them. Raise its memory limit, or use fewer names.",
+            _ => RAISE_LIMIT,
+        })
 }
 
 pub(crate) fn too_many_desired_records(member: &MemberId) -> Problem {

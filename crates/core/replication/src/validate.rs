@@ -27,6 +27,8 @@ pub enum RecordRejection {
     InvalidHostName,
     /// The member's whole set exceeds the limits.
     TooManyRecords,
+    /// The member's whole set does not fit into the memory.
+    NoMemory,
     /// A name is the root.
     Root,
 }
@@ -43,6 +45,7 @@ impl RecordRejection {
             Self::InvalidAddress => "an address that is not valid for a host",
             Self::InvalidHostName => "an invalid host name",
             Self::TooManyRecords => "more records than a member may have",
+            Self::NoMemory => "more records than fit into the memory",
             Self::Root => "the root as a name",
         }
     }

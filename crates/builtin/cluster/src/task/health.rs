@@ -29,8 +29,8 @@ pub(super) struct ClusterHealth {
     pub(super) have_records_changed: bool,
     pub(super) shared_address: SharedAddressDetector,
     pub(super) joyrides: JoyrideHosts,
-    /// Members whose record sets exceed the limit, with the number of their records.
-    oversized: BTreeMap<MemberId, usize>,
+    /// Members whose record sets exceed a limit, with the number of their records and the reason.
+    oversized: BTreeMap<MemberId, (usize, RecordRejection)>,
     /// Members with records that fail validation.
     invalid: BTreeMap<MemberId, InvalidRecordCounts>,
     sensitive: BTreeMap<MemberId, SensitiveNameSearch>,
@@ -76,8 +76,8 @@ impl ClusterTask {
                 ReplicationNotice::Refused {
                     member,
                     records,
-                    why: RecordRejection::TooManyRecords,
-                } => drop(health.oversized.insert(member.clone(), *records)),
+                    why: why @ (RecordRejection::TooManyRecords | RecordRejection::NoMemory),
+                } => drop(health.oversized.insert(member.clone(), (*records, *why))),
                 ReplicationNotice::Refused { member, .. } => {
                     health.invalid.entry(member.clone()).or_default().counted = None;
                 }
@@ -546,10 +546,10 @@ impl ClusterHealth {
     fn report_limits(&self, replication: &ReplicationState) {
         // The empty subject belongs to `report_unshared`.
         let mut subjects = vec![String::new()];
-        for (id, records) in &self.oversized {
-            let problem = problems::too_many_records(id, *records);
+        for (id, (records, why)) in &self.oversized {
+            let problem = problems::too_many_records(id, *records, *why);
             subjects.push(problem.subject.clone());
-            self.raise_ignored(problem, id, *records, RecordRejection::TooManyRecords);
+            self.raise_ignored(problem, id, *records, *why);
         }
         for id in replication.oversized_desired_sets() {
             let problem = problems::too_many_desired_records(id);

@@ -118,9 +118,9 @@ impl ReplicationState {
                 }
                 actions.notices.push(ReplicationNotice::Gap);
             }
-            RecordSetUpdateOutcome::Refused(changed, records) => {
+            RecordSetUpdateOutcome::Refused(changed, refusal) => {
                 self.on_applied(&id, changed, now, actions);
-                self.on_refused(id, records, now, actions);
+                self.on_refused(id, refusal, now, actions);
             }
         }
         true
@@ -154,9 +154,9 @@ impl ReplicationState {
                 self.on_applied(&id, changed, now, actions);
                 self.on_answered(&id, now);
             }
-            RecordSetUpdateOutcome::Refused(changed, records) => {
+            RecordSetUpdateOutcome::Refused(changed, refusal) => {
                 self.on_applied(&id, changed, now, actions);
-                self.on_refused(id, records, now, actions);
+                self.on_refused(id, refusal, now, actions);
             }
         }
     }

@@ -7,9 +7,9 @@ use bytes::Bytes;
 use rand::RngExt as _;
 use rand::rngs::SmallRng;
 
+use super::set::SetRefusal;
 use super::{OutgoingMessage, ReplicationActions, ReplicationNotice, ReplicationState, serve};
 use crate::member::MemberId;
-use crate::validate::RecordRejection;
 use crate::wire::{ClusterMessage, RecordSetRequest, RecordSetVersion};
 
 /// The number of members that get a digest of record set versions with each heartbeat.
@@ -183,7 +183,7 @@ impl ReplicationState {
     pub(super) fn on_refused(
         &mut self,
         id: MemberId,
-        records: usize,
+        SetRefusal { records, why }: SetRefusal,
         now: Instant,
         actions: &mut ReplicationActions,
     ) {
@@ -195,7 +195,7 @@ impl ReplicationState {
         actions.notices.push(ReplicationNotice::Refused {
             member: id,
             records,
-            why: RecordRejection::TooManyRecords,
+            why,
         });
     }
 

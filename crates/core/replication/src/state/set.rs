@@ -3,10 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use portolan_memory::GrowthBudget;
 
 use super::size::RecordSetSize;
 use crate::member::MemberId;
 use crate::rules::ReplicationRules;
+use crate::validate::RecordRejection;
 use crate::wire;
 use crate::wire::{
     RecordSetChange, RecordSetDelta, RecordSetSnapshot, RecordSetVersion, SourceRecords,
@@ -44,10 +46,21 @@ pub(super) enum RecordSetUpdateOutcome {
     Buffered,
     /// The delta arrived out of order, and the buffer is full.
     Dropped,
-    /// The message would exceed the limits. Contains the sources changed up to that point, and the
-    /// resulting record count.
-    Refused(BTreeSet<u64>, usize),
+    /// The message would exceed the limits. Contains the sources changed up to that point.
+    Refused(BTreeSet<u64>, SetRefusal),
 }
+
+/// The reason why a record set cannot grow.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct SetRefusal {
+    /// The number of records that it would have.
+    pub(super) records: usize,
+    pub(super) why: RecordRejection,
+}
+
+/// The most memory that a source and a record take without their text, here and in the record table.
+const SOURCE_BYTES: usize = 800;
+const RECORD_BYTES: usize = 300;
 
 impl RemoteRecordSet {
     pub(super) fn stamp(&self) -> RecordSetVersion {
@@ -91,7 +104,7 @@ impl RemoteRecordSet {
             .and_then(|()| self.apply_buffered(rules, &mut changed));
         match result {
             Ok(()) => RecordSetUpdateOutcome::Applied(changed),
-            Err(records) => RecordSetUpdateOutcome::Refused(changed, records),
+            Err(refusal) => RecordSetUpdateOutcome::Refused(changed, refusal),
         }
     }
 
@@ -110,10 +123,9 @@ impl RemoteRecordSet {
             .fold(RecordSetSize::default(), |size, (_, source)| {
                 size + RecordSetSize::of(source)
             });
-        if !size.is_within(RecordSetSize::allowed_by(rules)) {
-            return RecordSetUpdateOutcome::Refused(BTreeSet::new(), size.records);
+        if let Err(refusal) = self.admit(size, snapshot.entries.len(), rules) {
+            return RecordSetUpdateOutcome::Refused(BTreeSet::new(), refusal);
         }
-
         let mut changed = self.replace_sources(snapshot.entries);
         self.stamp = snapshot.stamp;
         self.complete = snapshot.complete;
@@ -121,7 +133,7 @@ impl RemoteRecordSet {
         self.snapshot = None;
         match self.apply_buffered(rules, &mut changed) {
             Ok(()) => RecordSetUpdateOutcome::Applied(changed),
-            Err(records) => RecordSetUpdateOutcome::Refused(changed, records),
+            Err(refusal) => RecordSetUpdateOutcome::Refused(changed, refusal),
         }
     }
 
@@ -136,6 +148,31 @@ impl RemoteRecordSet {
         self.snapshot
             .get_or_insert_with(|| wire::snapshot(owner, self.stamp, self.complete, entries))
             .clone()
+    }
+
+    /// Checks that the set may get this `size` and number of sources.
+    fn admit(
+        &self,
+        size: RecordSetSize,
+        source_count: usize,
+        rules: &ReplicationRules,
+    ) -> Result<(), SetRefusal> {
+        let memory = |size: RecordSetSize, sources| {
+            SOURCE_BYTES * sources + RECORD_BYTES * size.records + 2 * size.octets
+        };
+        let held = memory(self.size, self.sources.len());
+        let growth = memory(size, source_count).saturating_sub(held);
+        let why = if !size.is_within(RecordSetSize::allowed_by(rules)) {
+            RecordRejection::TooManyRecords
+        } else if GrowthBudget::new(held).spend(growth).is_err() {
+            RecordRejection::NoMemory
+        } else {
+            return Ok(());
+        };
+        Err(SetRefusal {
+            records: size.records,
+            why,
+        })
     }
 
     /// Replaces all sources, and returns the keys of those that were added, changed or removed.
@@ -178,7 +215,7 @@ impl RemoteRecordSet {
         &mut self,
         rules: &ReplicationRules,
         changed: &mut BTreeSet<u64>,
-    ) -> Result<(), usize> {
+    ) -> Result<(), SetRefusal> {
         while let Some((&at, _)) = self.buffered.first_key_value() {
             if self.has_gap_before(at.epoch, at.version) {
                 break;
@@ -192,14 +229,13 @@ impl RemoteRecordSet {
     }
 
     /// Applies the changes that produce version `first` and later, skipping those already applied.
-    /// The error is the record count of a set that would exceed the limits.
     fn apply_ops(
         &mut self,
         first: u64,
         ops: Vec<RecordSetChange>,
         rules: &ReplicationRules,
         changed: &mut BTreeSet<u64>,
-    ) -> Result<(), usize> {
+    ) -> Result<(), SetRefusal> {
         for (version, op) in (first..).zip(ops) {
             if version <= self.stamp.version {
                 continue;
@@ -211,14 +247,13 @@ impl RemoteRecordSet {
         Ok(())
     }
 
-    /// Applies one change, and adds its source to `changed`. The error is the record count of a set
-    /// that would exceed the limits.
+    /// Applies one change, and adds its source to `changed`.
     fn apply_op(
         &mut self,
         op: RecordSetChange,
         rules: &ReplicationRules,
         changed: &mut BTreeSet<u64>,
-    ) -> Result<(), usize> {
+    ) -> Result<(), SetRefusal> {
         let (key, source) = match op {
             RecordSetChange::Put(key, source) => (key, Some(source)),
             RecordSetChange::Remove(key) => (key, None),
@@ -235,8 +270,9 @@ impl RemoteRecordSet {
             .unwrap_or_default();
         let added = source.as_ref().map(RecordSetSize::of).unwrap_or_default();
         let size = self.size - removed + added;
-        if source.is_some() && !size.is_within(RecordSetSize::allowed_by(rules)) {
-            return Err(size.records);
+        if source.is_some() {
+            let source_count = self.sources.len() + usize::from(!self.sources.contains_key(&key));
+            self.admit(size, source_count, rules)?;
         }
 
         self.size = size;
