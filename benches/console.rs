@@ -4,6 +4,7 @@
 mod containers;
 mod dashboards;
 mod household;
+mod listings;
 
 use std::ops::Range;
 use std::os::linux::net::SocketAddrExt as _;
@@ -25,7 +26,8 @@ use crate::{load, names};
 
 type Measurement = fn(&PortolanBuild, &Options) -> anyhow::Result<()>;
 
-const PARTS: [(&str, Measurement); 5] = [
+const PARTS: [(&str, Measurement); 6] = [
+    ("listings", listings::measure),
     ("containers", containers::measure),
     ("sizes", measure_pages),
     ("watched", measure_queries),
