@@ -12,7 +12,7 @@
 mod bursts;
 mod clients;
 mod events;
-mod heap;
+pub(crate) mod heap;
 mod member;
 mod neighbors;
 mod usage;

@@ -1,165 +1,28 @@
-//! Gives a server the worst shape of each input at its stated limit, under the memory limit of the
-//! shipped containers. The input must work or be refused, and DNS must keep answering.
-//! `docker::image::blocklist` does so for block lists.
+//! Gives a server large inputs under the memory limit of the shipped containers. An input must work or be
+//! refused, and DNS must keep answering. `docker::image::blocklist` does so for downloaded block lists.
 
-use std::fs::{self, File};
-use std::path::{Path, PathBuf};
+mod estimates;
+mod fixture;
+mod growth;
+mod inputs;
+mod maxima;
 
-use anyhow::{Context as _, ensure};
+use std::fs::File;
+
+use anyhow::ensure;
 use portolan_testkit::etcd::EtcdCluster;
-use portolan_testkit::process::{ProcessBuilder, Signal};
-use portolan_testkit::program::require_root;
+use portolan_testkit::process::Signal;
 use serde_json::json;
-use tempfile::TempDir;
 
+use self::fixture::{LimitedServer, REFUSAL, SOA, corefile, repeated};
 use crate::backup::fixture::{file_with, rules};
 use crate::blocklist::import::teleporter::archive;
 use crate::problems::await_raised;
 use crate::server::TestServer;
 use crate::support::portolan;
 
-/// The memory limits of most shipped containers, and of `deploy/home`.
-const LIMIT: usize = 128 << 20;
+/// The memory limit of `deploy/home`.
 const HOME_LIMIT: usize = 256 << 20;
-
-const REFUSAL: &str = "not enough memory";
-
-const SOA: &str = "@ 60 SOA ns admin 1 60 60 600 60\n@ NS ns.example.net.\n";
-
-/// A server in a cgroup, which its commands share as they do with `docker exec`.
-struct LimitedServer {
-    server: TestServer,
-    group: MemoryGroup,
-    state: TempDir,
-}
-
-struct MemoryGroup(PathBuf);
-
-impl MemoryGroup {
-    fn new(bytes: usize) -> anyhow::Result<Self> {
-        require_root()?;
-        let groups = fs::read_to_string("/proc/self/cgroup")?;
-        let own = groups.lines().find_map(|line| line.split_once(":memory:"));
-        // In version 2, a group that has processes cannot limit groups below it.
-        let (parent, limit, swap) = match own {
-            Some((_, path)) => (
-                format!("/sys/fs/cgroup/memory{path}"),
-                "memory.limit_in_bytes",
-                "memory.swappiness",
-            ),
-            None => ("/sys/fs/cgroup".to_owned(), "memory.max", "memory.swap.max"),
-        };
-        let group =
-            Self(Path::new(&parent).join(format!("portolan-test-{:x}", rand::random::<u64>())));
-        fs::create_dir(&group.0)?;
-        fs::write(group.0.join(limit), bytes.to_string())
-            .context("this test needs the memory controller")?;
-        // A kernel without swap has no such file.
-        drop(fs::write(group.0.join(swap), "0"));
-        Ok(group)
-    }
-
-    /// Returns a command that runs the binary under test in the group.
-    fn portolan(&self) -> anyhow::Result<ProcessBuilder> {
-        let script = format!(
-            r#"echo $$ >{}/cgroup.procs && exec "$0" "$@""#,
-            self.0.display()
-        );
-        Ok(ProcessBuilder::program("sh")?.args(["-c", &script, env!("CARGO_BIN_EXE_portolan")]))
-    }
-}
-
-impl Drop for MemoryGroup {
-    fn drop(&mut self) {
-        drop(fs::remove_dir(&self.0));
-    }
-}
-
-fn corefile(directives: &str) -> String {
-    let directives = directives.replace(';', "\n");
-    format!(
-        ".:@dns {{\nbind 127.0.0.1\nhealth 127.0.0.1:@health\nhosts large {{\n192.0.2.7 local.test\nfallthrough\n}}\n{directives}\n}}\n"
-    )
-}
-
-/// Repeats `piece` to just below `size` bytes.
-fn repeated(piece: &str, size: usize) -> String {
-    piece.repeat((size - 200) / piece.len())
-}
-
-impl LimitedServer {
-    fn start(directives: &str, files: &[(&str, &str)]) -> anyhow::Result<Self> {
-        Self::start_with(LIMIT, directives, files)
-    }
-
-    fn start_with(limit: usize, directives: &str, files: &[(&str, &str)]) -> anyhow::Result<Self> {
-        let group = MemoryGroup::new(limit)?;
-        let state = TempDir::new()?;
-        let command = group
-            .portolan()?
-            .file("large", "")
-            .env("STATE_DIRECTORY", &state.path().to_string_lossy());
-        let command = files
-            .iter()
-            .fold(command, |command, (name, text)| command.file(name, text));
-        Ok(Self {
-            server: TestServer::launch(command, &corefile(directives))?,
-            group,
-            state,
-        })
-    }
-
-    /// Writes a file that is not in the server's working directory, and returns its path.
-    fn write(&self, name: &str, content: impl AsRef<[u8]>) -> anyhow::Result<String> {
-        let path = self.state.path().join(name);
-        fs::write(&path, content)?;
-        Ok(path.display().to_string())
-    }
-
-    /// Runs a command, and returns whether it has succeeded, with its output. DNS must still answer.
-    fn run(&self, line: &str) -> anyhow::Result<(bool, String)> {
-        let line = line.replace(
-            "@server",
-            &format!("--at portolan/{}", self.server.ports.dns),
-        );
-        let mut command = self.group.portolan()?.args(line.split(' ')).start()?;
-        let status = command.wait()?;
-        ensure!(status.code().is_some(), "{line}: {status}");
-        self.ensure_answers()?;
-        Ok((status.success(), command.lines().join("\n")))
-    }
-
-    /// Restores a backup with as many rules below `zone` as the limits allow.
-    fn restore_rules(&self, zone: &str) -> anyhow::Result<(bool, String)> {
-        let path = self.write("backup.json", file_with(rules(50_000, zone)).to_string())?;
-        self.run(&format!("restore @server {path}"))
-    }
-
-    fn ensure_refused(&self, line: &str, cause: &str) -> anyhow::Result<()> {
-        let (has_succeeded, output) = self.run(line)?;
-        ensure!(
-            !has_succeeded && output.contains(cause),
-            "{line}: {output:.2000}"
-        );
-        Ok(())
-    }
-
-    /// Checks that a reload with `directives` fails with `cause`.
-    fn ensure_reload_refused(&self, directives: &str, cause: &str) -> anyhow::Result<()> {
-        let failures = self.server.count(cause);
-        self.server.rewrite(&corefile(directives))?;
-        self.server.process.signal(Signal::SIGUSR1)?;
-        self.server.await_count(cause, failures + 1)?;
-        self.ensure_answers()
-    }
-
-    fn ensure_answers(&self) -> anyhow::Result<()> {
-        self.server
-            .ports
-            .await_address("local.test", [192, 0, 2, 7])
-            .with_context(|| format!("{:.5000}", self.server.output()))
-    }
-}
 
 #[test]
 #[ignore = "needs cgroups, idle-cores"]

@@ -27,8 +27,30 @@ const READINGS: usize = 150;
 
 const READING_INTERVAL: Duration = Duration::from_millis(20);
 
+/// The numbers that a counting server reports, in bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct HeapReading {
+    pub(crate) live: u64,
+    pub(crate) peak: u64,
+    /// The sum of all estimates that were charged to a budget.
+    pub(crate) estimated: u64,
+}
+
+impl HeapReading {
+    pub(crate) fn take(process: &TestProcess) -> anyhow::Result<Self> {
+        let text = io::read_to_string(UnixStream::connect(process.directory().join("heap"))?)?;
+        let mut numbers = text.split(' ');
+        let mut next = || anyhow::Ok(numbers.next().context("a number is missing")?.parse()?);
+        Ok(Self {
+            live: next()?,
+            peak: next()?,
+            estimated: next()?,
+        })
+    }
+}
+
 /// Returns the path of the example `counting-server`.
-pub(super) fn counting_server() -> anyhow::Result<PathBuf> {
+pub(crate) fn counting_server() -> anyhow::Result<PathBuf> {
     let path = Path::new(BINARY).with_file_name("examples/counting-server");
     ensure!(
         path.exists(),
@@ -40,11 +62,9 @@ pub(super) fn counting_server() -> anyhow::Result<PathBuf> {
 
 /// Returns the live heap of a counting server in KiB.
 pub(super) fn sample(process: &TestProcess) -> anyhow::Result<u64> {
-    let socket = process.directory().join("live-heap");
     let mut lowest = u64::MAX;
     for _ in 0..READINGS {
-        let bytes = io::read_to_string(UnixStream::connect(&socket)?)?;
-        lowest = lowest.min(bytes.parse()?);
+        lowest = lowest.min(HeapReading::take(process)?.live);
         pause(READING_INTERVAL);
     }
     Ok(lowest / 1024)

@@ -69,6 +69,15 @@ pub struct TlsFrontStats {
     pub datagrams: usize,
 }
 
+/// Returns a new ECDSA P-256 key as PEM.
+///
+/// # Errors
+///
+/// Fails if there is no source of random numbers.
+pub fn private_key_pem() -> anyhow::Result<String> {
+    Ok(KeyPair::generate()?.serialize_pem())
+}
+
 impl TestAuthority {
     /// Creates a CA with a new key.
     ///

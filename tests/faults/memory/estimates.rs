@@ -1,0 +1,131 @@
+//! Compares the estimate of each kind of input with the heap that it really takes.
+//!
+//! The numbers of items are just below powers of two. The unused half of a vector that has doubled counts as
+//! allocated, but takes no memory.
+
+#![expect(
+    clippy::print_stdout,
+    reason = "the figures help to correct an estimate"
+)]
+
+use anyhow::ensure;
+
+use super::fixture::{LimitedServer, Outcome};
+use super::inputs::{self, Input};
+use crate::soak::heap::{HeapReading, counting_server};
+
+/// A limit that refuses nothing here. Some estimates are made only under a limit.
+const AMPLE_LIMIT: usize = 4 << 30;
+
+/// Gives a server an input, and returns its heap once it is idle. An input that `is_stored` is measured
+/// when the server reads it again after a restart.
+fn measure(input: &Input, is_stored: bool) -> anyhow::Result<HeapReading> {
+    let mut site = LimitedServer::launch(counting_server()?, AMPLE_LIMIT, "", &[])?;
+    ensure!(site.load(input)? == Outcome::Served);
+    if is_stored {
+        site.restart(AMPLE_LIMIT)?;
+        ensure!(site.await_outcome(input)? == Outcome::Served);
+    }
+    let mut heap = HeapReading::take(&site.server.process)?;
+    if !is_stored {
+        // The room for the text of a file is checked apart from the budget for its content.
+        let sizes = input.files.iter().map(|(_, content)| content.len() as u64);
+        heap.estimated += sizes.max().unwrap_or(0);
+    }
+    Ok(heap)
+}
+
+/// Fails unless the estimate for `count` items, and that for four times as many, are between the real peak
+/// and twice that. What a server takes with one item does not count.
+fn compare(
+    count: u32,
+    is_stored: bool,
+    make: impl Fn(u32) -> anyhow::Result<Input>,
+) -> anyhow::Result<()> {
+    let least = measure(&make(1)?, is_stored)?;
+    for count in [count, 4 * count] {
+        let heap = measure(&make(count)?, is_stored)?;
+        let real = heap.peak.saturating_sub(least.peak) / u64::from(count);
+        let estimated = heap.estimated.saturating_sub(least.estimated) / u64::from(count);
+        let figures =
+            format!("each of {count} items takes {real} bytes, and is estimated at {estimated}");
+        println!(
+            "{figures}; {} remain",
+            heap.live.saturating_sub(least.live) / u64::from(count)
+        );
+        ensure!((real..=2 * real).contains(&estimated), "{figures}");
+    }
+    Ok(())
+}
+
+#[test]
+#[ignore = "needs cgroups, cpu-time"]
+fn the_estimate_of_a_hosts_file_is_close() -> anyhow::Result<()> {
+    compare(8_000, false, |count| Ok(inputs::hosts(count)))
+}
+
+#[test]
+#[ignore = "needs cgroups, cpu-time"]
+fn the_estimate_of_a_zone_is_close() -> anyhow::Result<()> {
+    compare(8_000, false, |count| Ok(inputs::zone(count)))
+}
+
+#[test]
+#[ignore = "needs cgroups, cpu-time"]
+fn the_estimate_of_a_signed_zone_is_close() -> anyhow::Result<()> {
+    compare(8_000, false, inputs::signed_zone)
+}
+
+#[test]
+#[ignore = "needs cgroups, cpu-time"]
+fn the_estimate_of_signatures_for_transfers_is_close() -> anyhow::Result<()> {
+    compare(8_000, false, inputs::transferred_signed_zone)
+}
+
+#[test]
+#[ignore = "needs cgroups, cpu-time"]
+fn the_estimate_of_a_stored_dynamic_zone_is_close() -> anyhow::Result<()> {
+    compare(8_000, true, |count| Ok(inputs::dynamic_zone(count)))
+}
+
+#[test]
+#[ignore = "needs cgroups, cpu-time"]
+fn the_estimate_of_containers_is_close() -> anyhow::Result<()> {
+    compare(4_000, false, inputs::containers)
+}
+
+#[test]
+#[ignore = "needs cgroups, cpu-time"]
+fn the_estimate_of_kubernetes_objects_is_close() -> anyhow::Result<()> {
+    compare(2_000, false, inputs::ingresses)
+}
+
+#[test]
+#[ignore = "needs cgroups, cpu-time, etcd"]
+fn the_estimate_of_keys_in_etcd_is_close() -> anyhow::Result<()> {
+    compare(8_000, false, inputs::etcd_keys)
+}
+
+#[test]
+#[ignore = "needs cgroups, cpu-time"]
+fn the_estimate_of_sites_is_close() -> anyhow::Result<()> {
+    compare(4_000, false, |count| Ok(inputs::sites(count)))
+}
+
+#[test]
+#[ignore = "needs cgroups, cpu-time"]
+fn the_estimate_of_server_blocks_is_close() -> anyhow::Result<()> {
+    compare(250, false, |count| Ok(inputs::server_blocks(count)))
+}
+
+#[test]
+#[ignore = "needs cgroups, cpu-time"]
+fn the_estimate_of_regular_expressions_is_close() -> anyhow::Result<()> {
+    compare(125, true, |count| Ok(inputs::large_expressions(count)))
+}
+
+#[test]
+#[ignore = "needs cgroups, cpu-time"]
+fn the_estimate_of_the_names_of_another_member_is_close() -> anyhow::Result<()> {
+    compare(2_000, false, inputs::member_containers)
+}

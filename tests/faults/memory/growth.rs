@@ -1,0 +1,190 @@
+//! Tests of what stays in effect when something that grows no longer fits into the memory.
+
+use anyhow::ensure;
+use hickory_proto::rr::RecordType;
+use portolan_testkit::http;
+use serde_json::json;
+
+use super::fixture::{LIMIT, LimitedServer, Outcome, REFUSAL};
+use super::inputs::{self, address};
+use crate::problems::{await_cleared, await_raised};
+
+/// A limit that small inputs exceed, which keeps these tests quick.
+const LOW_LIMIT: usize = 40 << 20;
+
+fn start() -> anyhow::Result<LimitedServer> {
+    LimitedServer::start_with(LOW_LIMIT, "", &[])
+}
+
+#[test]
+#[ignore = "needs cgroups, idle-cores"]
+fn containers_that_do_not_fit_leave_the_others_their_names() -> anyhow::Result<()> {
+    let mut site = start()?;
+    let input = inputs::containers(10_000)?;
+    ensure!(site.load(&input)? == Outcome::Refused);
+    site.restart(LOW_LIMIT)?;
+    await_raised(&site.server, "too_many_containers", REFUSAL)?;
+    site.server
+        .ports
+        .await_address("h1.example.org", [192, 0, 2, 10])
+}
+
+#[test]
+#[ignore = "needs cgroups, idle-cores"]
+fn the_names_of_a_member_that_do_not_fit_are_refused() -> anyhow::Result<()> {
+    let mut site = start()?;
+    let input = inputs::member_containers(10_000)?;
+    ensure!(site.load(&input)? == Outcome::Refused);
+    await_raised(&site.server, "cluster_record_limit", REFUSAL)?;
+    site.ensure_answers()
+}
+
+#[test]
+#[ignore = "needs cgroups, idle-cores"]
+fn kubernetes_objects_that_do_not_fit_leave_the_others_their_names() -> anyhow::Result<()> {
+    let mut site = start()?;
+    let input = inputs::ingresses(25_000)?;
+    ensure!(site.load(&input)? == Outcome::Refused);
+    await_raised(&site.server, "kubernetes_too_many_objects", REFUSAL)?;
+    site.server
+        .ports
+        .await_address("h1.example.org", [192, 0, 2, 1])
+}
+
+#[test]
+#[ignore = "needs cgroups, idle-cores"]
+fn sites_that_do_not_fit_leave_the_others_their_names() -> anyhow::Result<()> {
+    let mut site = start()?;
+    ensure!(site.load(&inputs::sites(30_000))? == Outcome::Refused);
+    await_raised(&site.server, "file_too_large", REFUSAL)?;
+    site.server
+        .ports
+        .await_address("h1.example.org", [192, 0, 2, 1])
+}
+
+#[test]
+#[ignore = "needs cgroups, idle-cores"]
+fn updates_are_refused_while_the_zone_still_fits_after_a_restart() -> anyhow::Result<()> {
+    let mut site = start()?;
+    site.load(&inputs::dynamic_zone(1))?;
+    let values: Vec<_> = (0..150).map(|number| format!("{number:0250}")).collect();
+    let body = json!({"ttl": 60, "values": values}).to_string();
+    let mut count = 0;
+    let refusal = loop {
+        let (status, text) =
+            site.put(&format!("/api/v1/records/t{count}.example.org/TXT"), &body)?;
+        if status >= 300 {
+            break text;
+        }
+        count += 1;
+    };
+    ensure!(
+        count > 100 && refusal.contains(REFUSAL),
+        "after {count} names: {refusal}"
+    );
+    await_raised(&site.server, "dynupdate_zone_full", REFUSAL)?;
+
+    site.restart(LOW_LIMIT)?;
+    site.server
+        .ports
+        .await_address("h1.example.org", address(1).octets())?;
+    let last = site
+        .server
+        .tcp()
+        .query(&format!("t{}.example.org", count - 1), RecordType::TXT)?;
+    ensure!(last.answers.len() == values.len());
+    Ok(())
+}
+
+#[test]
+#[ignore = "needs cgroups, idle-cores"]
+fn a_stored_zone_that_no_longer_fits_is_kept_whole() -> anyhow::Result<()> {
+    let mut site = LimitedServer::start("", &[])?;
+    let input = inputs::dynamic_zone(120_000);
+    ensure!(site.load(&input)? == Outcome::Served);
+    site.restart(LOW_LIMIT)?;
+    await_raised(
+        &site.server,
+        "dynupdate_store_failed",
+        "Raise the memory limit",
+    )?;
+    site.ensure_answers()?;
+
+    site.write("seed", "")?;
+    site.restart(LIMIT)?;
+    ensure!(site.await_outcome(&input)? == Outcome::Served);
+    Ok(())
+}
+
+#[test]
+#[ignore = "needs cgroups, idle-cores"]
+fn a_zone_whose_signatures_do_not_fit_is_served_but_not_transferred() -> anyhow::Result<()> {
+    let mut site = start()?;
+    site.load(&inputs::transferred_signed_zone(45_000)?)?;
+    await_raised(
+        &site.server,
+        "cannot_sign",
+        "sign the transfers of example.org",
+    )?;
+    site.server
+        .ports
+        .await_address("h45000.example.org", address(45_000).octets())?;
+    site.load(&inputs::transferred_signed_zone(100)?)?;
+    await_cleared(&site.server, "cannot_sign")
+}
+
+#[test]
+#[ignore = "needs cgroups, idle-cores"]
+fn a_zone_whose_chain_does_not_fit_leaves_the_other_names_answered() -> anyhow::Result<()> {
+    let mut site = start()?;
+    site.load(&inputs::signed_zone(100)?)?;
+    site.load(&inputs::signed_zone(70_000)?)?;
+    await_raised(&site.server, "cannot_sign", "sign the names of example.org")?;
+    site.ensure_answers()
+}
+
+#[test]
+#[ignore = "needs cgroups, idle-cores"]
+fn expressions_that_do_not_fit_are_refused_or_reported() -> anyhow::Result<()> {
+    let mut site = LimitedServer::start("", &[])?;
+    ensure!(site.load(&inputs::large_expressions(2_000))? == Outcome::Refused);
+    ensure!(site.load(&inputs::large_expressions(600))? == Outcome::Served);
+    site.restart(LOW_LIMIT)?;
+    await_raised(&site.server, "rules_too_large", "have no effect")?;
+    site.ensure_answers()
+}
+
+#[test]
+#[ignore = "needs cgroups, idle-cores"]
+fn server_blocks_that_do_not_fit_are_refused_by_a_reload_and_by_check() -> anyhow::Result<()> {
+    let mut site = start()?;
+    let input = inputs::server_blocks(1_000);
+    ensure!(site.load(&input)? == Outcome::Refused);
+    let path = site.write("Corefile", input.blocks.replace("@dns", "53"))?;
+    let (_, output) = site.run(&format!("check {path}"))?;
+    ensure!(output.contains(REFUSAL), "{output:.2000}");
+    Ok(())
+}
+
+#[test]
+#[ignore = "needs cgroups, idle-cores"]
+fn many_requests_for_the_containers_take_turns() -> anyhow::Result<()> {
+    let mut site = start()?;
+    let input = inputs::containers(500)?;
+    ensure!(site.load(&input)? == Outcome::Served);
+    let port = site.server.ports.health;
+    let statuses = std::thread::scope(|scope| {
+        let requests: Vec<_> = (0..40)
+            .map(|_| scope.spawn(|| http::get(port, "/containers")))
+            .collect();
+        requests
+            .into_iter()
+            .map(|request| Ok(request.join().expect("a request does not panic")?.0))
+            .collect::<anyhow::Result<Vec<_>>>()
+    })?;
+    ensure!(
+        statuses.contains(&200) && statuses.iter().all(|status| [200, 503].contains(status)),
+        "{statuses:?}"
+    );
+    site.ensure_answers()
+}
