@@ -16,6 +16,7 @@ pub(crate) mod fixture;
 mod home;
 pub(crate) mod lists;
 mod pages;
+mod paging;
 mod proxy;
 mod records;
 mod remedies;

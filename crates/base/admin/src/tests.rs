@@ -210,6 +210,69 @@ fn a_slow_handler_does_not_block_other_requests() {
 }
 
 #[test]
+fn health_is_answered_while_a_handler_of_the_console_keeps_its_thread() {
+    let (begun, has_begun) = mpsc::channel();
+    let (finish, finished) = mpsc::channel::<()>();
+    let state = (begun, Arc::new(parking_lot::Mutex::new(finished)));
+    let mut services = services();
+    services.routes.push(handler::get(
+        "/busy",
+        &state,
+        async |(begun, finished), _| {
+            begun.send(()).expect("the test waits");
+            finished.lock().recv().expect("the test ends it");
+            AdminResponse::Text(String::new())
+        },
+    ));
+    let endpoints =
+        [EndpointKind::Health, EndpointKind::Console].map(|kind| endpoint("127.0.0.1:0", kind));
+    let admin = AdminServer::bind(services, &endpoints).expect("addresses are free");
+    let target = address(&admin);
+
+    let busy = thread::spawn(move || get(target, "/busy"));
+    has_begun.recv().expect("the request arrives");
+    let health = get(target, "/health");
+    finish.send(()).expect("the handler waits");
+
+    assert_eq!(health.status, 200);
+    assert_eq!(busy.join().expect("an answer").status, 200);
+}
+
+#[test]
+fn a_request_in_progress_outlasts_silent_connections() {
+    let (begun, has_begun) = mpsc::channel();
+    let (finish, finished) = watch::channel(false);
+    let mut services = services();
+    services.routes.push(handler::get(
+        "/slow",
+        &(begun, finished),
+        async |(begun, mut finished), _| {
+            begun.send(()).expect("the test waits");
+            finished
+                .wait_for(|is_finished| *is_finished)
+                .await
+                .expect("the test ends it");
+            AdminResponse::Text(String::new())
+        },
+    ));
+    let endpoints =
+        [EndpointKind::Health, EndpointKind::Console].map(|kind| endpoint("127.0.0.1:0", kind));
+    let admin = AdminServer::bind(services, &endpoints).expect("addresses are free");
+    let target = address(&admin);
+    let slow = thread::spawn(move || get(target, "/slow"));
+    has_begun.recv().expect("the request arrives");
+
+    let _silent: Vec<_> = (0..2 * MAX_CONNECTIONS)
+        .map(|_| TcpStream::connect(target).expect("the listener accepts"))
+        .collect();
+    // Connections are accepted in order, so all of them have been by the time of this response.
+    assert_eq!(get(target, "/health").status, 200);
+    finish.send_replace(true);
+
+    assert_eq!(slow.join().expect("an answer").status, 200);
+}
+
+#[test]
 fn the_version_is_json_and_other_methods_get_an_explanation() {
     let admin = admin(&[("127.0.0.1:0", EndpointKind::Version)]);
 

@@ -9,7 +9,7 @@ use crate::name::ClientName;
 
 /// The names of one engine's containers, by their addresses. A copy shares all that later changes leave
 /// alone, so it costs the same for any number of containers.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ContainerNames(RedBlackTreeMapSync<IpAddr, ClientName>);
 
 /// The containers of all engines. For an address that several have, the first engine counts.

@@ -10,7 +10,7 @@ use crate::facts::{ContainerFacts, ContainerId};
 use crate::verdict::Verdict;
 
 /// The addresses and the TCP ports of all containers.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct NetworkIndex {
     /// The names of the containers that have each address. Separate networks may repeat an address.
     addresses: BTreeMap<(IpAddr, ContainerId), Arc<str>>,

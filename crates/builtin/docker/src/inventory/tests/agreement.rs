@@ -171,6 +171,7 @@ impl Simulation {
     fn check(&self) {
         self.world.check();
         let snapshot = self.world.inventory.snapshot();
+        self.world.inventory.assert_indexes_are_current();
         for summary in snapshot.summaries(
             &Name::root(),
             &mut crate::SummaryCache::default(),
@@ -234,4 +235,24 @@ fn step() -> impl Strategy<Value = Step> {
         4 => (0_u64..7_000).prop_map(Step::Pass),
         3 => prop::sample::select(vec![Step::Reconnect, Step::Reload, Step::Restart]),
     ]
+}
+
+impl ContainerInventory {
+    /// Asserts that the indexes, which follow each change, equal those that are built from all verdicts.
+    fn assert_indexes_are_current(&self) {
+        let mut fresh = Self::new(Arc::clone(&self.config));
+        for verdict in self.verdicts.values() {
+            fresh.reindex(&Verdict::default(), verdict);
+            for row in verdict.derived_rows() {
+                assert!(
+                    self.by_name
+                        .candidates(&row.owner)
+                        .any(|id| *id == verdict.id)
+                );
+            }
+        }
+        assert_eq!(self.totals, fresh.totals);
+        assert_eq!(self.by_network, fresh.by_network);
+        assert_eq!(self.index.expected, fresh.index.expected);
+    }
 }

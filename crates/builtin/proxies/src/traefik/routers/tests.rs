@@ -342,6 +342,22 @@ proptest! {
     }
 }
 
+#[test]
+fn each_alias_of_a_router_counts_with_its_own_name_and_port() {
+    let yaml = "
+http:
+  routers:
+    plain: &plain { rule: &rule 'Host(`a.example`) || Host(`bad..example`)' }
+    copy: *plain
+    secure: { rule: *rule, tls: {} }
+";
+    let parsed = read("a.yml", yaml);
+    let routers: Vec<_> = parsed.bad_routers.iter().map(|bad| &bad.router).collect();
+    assert_eq!(routers, ["plain", "copy", "secure"]);
+    assert_eq!(names(&parsed), ["a.example."]);
+    assert_eq!(parsed.names[0].port, Some(HTTPS));
+}
+
 fn read(path: &str, text: &str) -> ParsedTraefikRouters {
     parse(path, text.as_bytes(), &variables()).unwrap_or_else(|error| panic!("{path}: {error}"))
 }
