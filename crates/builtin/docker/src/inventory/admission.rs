@@ -97,12 +97,18 @@ impl ContainerInventory {
 
     /// Returns whether to apply an event. Only one that would add a container may be left out.
     pub(super) fn admits_event(&mut self, event: &ContainerEvent) -> bool {
-        let adds = matches!(
-            event.action,
-            ContainerEventAction::Create | ContainerEventAction::Start
-        );
-        if !adds || self.mirror.get(&event.id).is_some() {
+        if self.mirror.get(&event.id).is_some() {
             return true;
+        }
+        match event.action {
+            ContainerEventAction::Create
+            | ContainerEventAction::Start
+            | ContainerEventAction::Unpause => {}
+            // The next start of a container that was left out must not find it known.
+            ContainerEventAction::Die | ContainerEventAction::Stop => {
+                return self.refused_running.is_none();
+            }
+            _ => return true,
         }
         let mut step = self.admission_step();
         let name = event.name.as_deref().unwrap_or(&event.id);

@@ -65,7 +65,12 @@ pub(crate) enum ContainerProblem {
     /// tracked.
     TooMany { kind: WorkloadKind, name: Arc<str> },
     /// The container `name` is the first one that does not fit into the memory.
-    NoMemory { name: Arc<str>, limit_mib: u64 },
+    NoMemory {
+        name: Arc<str>,
+        limit_mib: u64,
+        /// Whether it is stopped, so that only a new connection lists it again.
+        is_stopped: bool,
+    },
 }
 
 impl ContainerInventory {
@@ -93,6 +98,7 @@ impl ContainerInventory {
             .chain(refused.map(|refusal| ContainerProblem::NoMemory {
                 name: Arc::clone(&refusal.name),
                 limit_mib: refusal.error.limit_mib,
+                is_stopped: self.refused_running.is_none(),
             }))
             .chain(self.clashes.faults().cloned())
             .collect()

@@ -152,7 +152,7 @@ impl ContainerProblemLogger<'_> {
             ),
             ContainerProblem::NoMemory { name, .. } => {
                 let name = escape_for_log(name);
-                self.warn(None, &format!("too many containers, ignoring {name}"));
+                self.warn(None, &format!("not enough memory, ignoring {name}"));
             }
             ContainerProblem::TooMany { kind, name } => {
                 let name = escape_for_log(name);

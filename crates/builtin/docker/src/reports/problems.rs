@@ -280,13 +280,22 @@ pub(crate) fn from_fault(fault: &ContainerProblem, endpoint: &str) -> Problem {
                 .with_remedy(format!("Write 'names {instead}' in docker-cluster."))
                 .with_zone(name)
         }
-        ContainerProblem::NoMemory { name, limit_mib } => {
+        ContainerProblem::NoMemory {
+            name,
+            limit_mib,
+            is_stopped,
+        } => {
+            let restart = if *is_stopped {
+                " Then restart the server."
+            } else {
+                ""
+            };
             let title =
                 format!("There is not enough memory for all containers of Docker at {endpoint}.");
             new(TOO_MANY_CONTAINERS, format!("memory for {endpoint}"), title)
                 .with_detail(format!("Some get no names, for example {}.", escape_for_log(name)))
                 .with_remedy(format!(
-                    "Raise the memory limit of {limit_mib} MiB, or remove the containers that are not needed."
+                    "Raise the memory limit of {limit_mib} MiB, or remove the containers that are not needed.{restart}"
                 ))
         }
         ContainerProblem::TooMany { kind, name } => {

@@ -65,10 +65,14 @@ impl EngineMirror {
     /// Forgets the removed containers that no pending list can bring back.
     fn forget_removed(&mut self, request: ListRequest) {
         let stopped = self.pending_stopped_list.as_ref();
-        self.containers.retain(|_, container| {
+        self.containers.retain(|id, container| {
             let is_settled = request.is_current_for(container)
                 && stopped.is_none_or(|stopped| stopped.request.is_current_for(container));
-            container.facts.process != ProcessState::Removed || !is_settled
+            let is_forgotten = container.facts.process == ProcessState::Removed && is_settled;
+            if is_forgotten {
+                self.index.remove(id);
+            }
+            !is_forgotten
         });
     }
 
