@@ -145,6 +145,20 @@ fn a_zone_whose_chain_does_not_fit_leaves_the_other_names_answered() -> anyhow::
 
 #[test]
 #[ignore = "needs cgroups, idle-cores"]
+fn a_signed_zone_that_fits_only_once_is_served_again_after_a_reload() -> anyhow::Result<()> {
+    let mut site = start()?;
+    let mut input = inputs::signed_zone(50_000)?;
+    ensure!(site.load(&input)? == Outcome::Served);
+    input.files.clear();
+    site.load(&input)?;
+    await_cleared(&site.server, "cannot_sign")?;
+    site.server
+        .ports
+        .await_address("h50000.example.org", address(50_000).octets())
+}
+
+#[test]
+#[ignore = "needs cgroups, idle-cores"]
 fn expressions_that_do_not_fit_are_refused_or_reported() -> anyhow::Result<()> {
     let mut site = LimitedServer::start("", &[])?;
     ensure!(site.load(&inputs::large_expressions(2_000))? == Outcome::Refused);

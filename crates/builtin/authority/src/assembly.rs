@@ -71,6 +71,8 @@ pub(crate) struct ZoneAssembler {
     current: ZoneMap,
     /// The earliest time at which the next version of the zones may be published.
     next_version_at: Option<Instant>,
+    /// The time at which the versions that did not fit into the memory are tried again.
+    retry_at: Option<Instant>,
     /// The local names that are not answered because a zone overrides them.
     hidden: ShadowedLocalNames,
 }
@@ -116,6 +118,7 @@ impl ZoneAssembler {
             signers,
             current: ZoneMap::default(),
             next_version_at: None,
+            retry_at: None,
             hidden: ShadowedLocalNames::default(),
         }
     }
@@ -218,7 +221,9 @@ impl ZoneAssembler {
     fn update(&mut self, now: ClockReading) -> ZoneUpdateResult {
         self.reserve_first_serials(now);
         let fed = self.names.feeds.take_changes();
-        let replaced_zones = self.sync_zones(&self.names.with_aliases(fed.restructured.clone()));
+        let is_retry = self.retry_at.take_if(|time| *time <= now.instant).is_some();
+        let replaced_zones =
+            self.sync_zones(&self.names.with_aliases(fed.restructured.clone()), is_retry);
         self.sync_cuts(&fed.cuts);
         let mut touched = self.sync_names(&fed, &replaced_zones);
         touched.extend(self.sync_stored_serials());
@@ -279,7 +284,11 @@ impl ZoneAssembler {
         };
         let next_check = (!withheld.is_empty()).then_some(now.instant + WAIT_CHECK_INTERVAL);
         ZoneUpdateResult {
-            due: next_version.or(next_check),
+            due: next_version
+                .or(next_check)
+                .into_iter()
+                .chain(self.schedule_retry(now.instant))
+                .min(),
             replaced,
         }
     }
@@ -325,12 +334,12 @@ impl ZoneAssembler {
 
     /// Applies the directives' current zones, and returns the apexes of those that were added,
     /// replaced or removed. The zones in `restructured` count as replaced.
-    fn sync_zones(&mut self, restructured: &BTreeSet<Name>) -> BTreeSet<Name> {
+    fn sync_zones(&mut self, restructured: &BTreeSet<Name>, is_retry: bool) -> BTreeSet<Name> {
         let mut touched = BTreeSet::new();
         // A closed channel may still hold an unseen last value.
         let has_update =
             |directive_zones: &DirectiveZones| directive_zones.zones.has_changed().unwrap_or(true);
-        if restructured.is_empty() && !self.directive_zones.iter().any(has_update) {
+        if !is_retry && restructured.is_empty() && !self.directive_zones.iter().any(has_update) {
             return touched;
         }
 

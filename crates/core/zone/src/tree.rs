@@ -95,6 +95,9 @@ pub(crate) enum NameSearchResult<'t> {
 /// A change to one name: its new node, or `None` to remove it.
 pub(crate) type ZoneNodeChange = (NameSortKey, Option<Arc<ZoneNode>>);
 
+/// The memory of a node without its key and its RRsets, with its entries in a leaf and in a list of changes.
+const COPY_BYTES: usize = 160;
+
 impl ZoneNode {
     /// Estimates the most memory that a changed copy takes while it is put into a tree.
     pub(crate) fn copy_memory(&self) -> usize {
@@ -103,7 +106,7 @@ impl ZoneNode {
             .iter()
             .map(|set| size_of::<Rrset>() + set.borrowed().as_wire().len())
             .sum();
-        160 + 2 * self.key.octets().len() + sets
+        COPY_BYTES + 2 * self.key.octets().len() + sets
     }
 
     pub(crate) fn set(&self, rtype: Rtype) -> Option<RrsetRef<'_>> {

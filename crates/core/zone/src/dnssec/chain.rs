@@ -121,7 +121,7 @@ impl NsecChainedZone {
 
 /// Estimates the most memory that a name takes while it is copied with its NSEC record.
 fn linked_memory(node: &ZoneNode, apex: &Name) -> usize {
-    node.copy_memory() + size_of::<Rrset>() + 12 + node.key.octets().len() + apex.as_wire().len()
+    node.copy_memory() + NSEC_BYTES + node.key.octets().len() + apex.as_wire().len()
 }
 
 /// Returns a copy of `node` with its NSEC record and, at the apex, the keys. Returns `None` if no
@@ -218,6 +218,9 @@ fn next_name(zone: &Zone, node: &ZoneNode) -> Name {
         None => zone.apex().clone(),
     }
 }
+
+/// The memory of an NSEC record without the next name.
+const NSEC_BYTES: usize = size_of::<Rrset>() + 12;
 
 /// The LP type (RFC 6742), whose RDATA contains a name.
 const LP: Rtype = Rtype(107);

@@ -187,7 +187,7 @@ impl ZoneSigner {
 
     /// Returns the size of the RRSIG records for an RRset of a type.
     pub(super) fn signature_bytes(&self, rtype: Rtype) -> usize {
-        // RFC 4034 §3.1: 18 octets precede the signer's name. No signature is longer than its key.
+        // A record has 12 octets before its data, where 18 precede the signer's name. No signature is longer than its key.
         let fixed = 12 + 18 + self.apex.as_wire().len();
         self.keys_for(rtype)
             .keys

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use portolan_memory::GrowthBudget;
+use portolan_memory::NotEnoughMemory;
 use portolan_problems::{Problem, ProblemReporter};
 use portolan_proto::Name;
 use portolan_zone::Zone;
@@ -93,23 +93,20 @@ impl SignerFactory {
         Some(Arc::new(signer))
     }
 
-    /// Returns whether a zone needs no NSEC chain, or the `bytes` that the chain adds fit into the
-    /// memory. Otherwise raises a problem, which says whether a previous version `is_served`.
-    pub(crate) fn admits(
-        &mut self,
-        apex: &Name,
-        is_served: bool,
-        bytes: impl FnOnce() -> usize,
-    ) -> bool {
-        if self.dnssec.covers(apex)
-            && let Err(error) = GrowthBudget::default().spend(bytes())
-        {
-            let problem = problems::chain_too_large(apex, error, is_served);
-            self.refused.entry(apex.clone()).or_default().raise(problem);
-            return false;
-        }
-        self.forget_refusal(apex);
-        true
+    /// Returns whether the directive signs a zone.
+    pub(crate) fn covers(&self, apex: &Name) -> bool {
+        self.dnssec.covers(apex)
+    }
+
+    /// Reports that the NSEC chain of a zone's latest version does not fit into the memory, and whether a
+    /// previous version `is_served`.
+    pub(crate) fn report_refusal(&mut self, apex: &Name, error: NotEnoughMemory, is_served: bool) {
+        let problem = problems::chain_too_large(apex, error, is_served);
+        self.refused.entry(apex.clone()).or_default().raise(problem);
+    }
+
+    pub(crate) fn has_refusals(&self) -> bool {
+        !self.refused.is_empty()
     }
 
     pub(crate) fn forget_refusal(&mut self, apex: &Name) {

@@ -26,7 +26,6 @@ pub(super) struct SignedZoneVersions {
     last: Mutex<BTreeMap<Name, (SignedZone, HeldGauge)>>,
     /// The gauges for the expiry of the signatures.
     expiries: HeldGaugeVec,
-    reporter: ProblemReporter,
 }
 
 /// The time after which a zone that did not fit into the memory is tried again.
@@ -37,7 +36,6 @@ impl SignedZoneVersions {
         Self {
             last: Mutex::default(),
             expiries,
-            reporter: ProblemReporter::new(),
         }
     }
 
@@ -53,6 +51,7 @@ impl SignedZoneVersions {
     ) {
         let mut is_first = true;
         let mut lacks_memory = false;
+        let reporter = ProblemReporter::new();
         loop {
             tokio::select! {
                 changed = versions.changed() => if changed.is_err() { return },
@@ -70,7 +69,7 @@ impl SignedZoneVersions {
                 spawn_blocking(move || this.sign(&zones, &within, &stop)).await
             {
                 lacks_memory = !refusals.is_empty();
-                self.reporter.replace(problems::CANNOT_SIGN, refusals);
+                reporter.replace(problems::CANNOT_SIGN, refusals);
                 transferred.publish(Arc::new(signed));
             }
         }
