@@ -20,7 +20,7 @@ use portolan_runtime::clock::now;
 use portolan_state::SettingsSnapshot;
 
 pub use self::groups::IndexedGroup;
-pub use self::rules::RuleIndex;
+pub use self::rules::{RefusedExpressions, RuleIndex};
 pub(crate) use self::selection::ClientSelection;
 use crate::list::RunningList;
 use crate::rule_set::RuleSet;

@@ -4,12 +4,12 @@ use std::io::{self, ErrorKind};
 use std::path::Path;
 use std::time::SystemTime;
 
+use portolan_filtering::index::RefusedExpressions;
 use portolan_filtering::list::SharedList;
 use portolan_filtering::load::{ListFormat, ListLine, ListLoadError, ParsedList};
 use portolan_household::ListLocation;
 use portolan_household::catalog::CATALOG;
 use portolan_inspection::text::join_abridged;
-use portolan_memory::NotEnoughMemory;
 use portolan_problems::{Problem, ProblemKind};
 use portolan_server::BlockedResponse;
 
@@ -50,7 +50,7 @@ pub(crate) fn clock_restricts() -> Problem {
 }
 
 /// Describes the `count` rules whose regular expressions do not fit into the memory.
-pub(crate) fn rules_too_large((count, error): (usize, NotEnoughMemory)) -> Problem {
+pub(crate) fn rules_too_large(RefusedExpressions { count, error }: RefusedExpressions) -> Problem {
     let title = "There is not enough memory for all rules with regular expressions.";
     Problem::new(RULES_TOO_LARGE, "rules", title)
         .with_plugin(BlockedResponse::PLUGIN)

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use foldhash::HashMap;
+use foldhash::{HashMap, HashSet};
 use portolan_household::Stored;
 use portolan_household::expression::{Expression, compile};
 use portolan_household::rule::{NamePattern, Rule};
@@ -20,10 +20,19 @@ pub struct RuleIndex {
     by_service: HashMap<ServiceId, Vec<Arc<Stored<Rule>>>>,
     /// The rules with regular expressions.
     by_regex: Vec<Arc<Stored<Rule>>>,
-    /// Their expressions, in the same order and in sets of [`REGEXES_PER_SET`].
+    /// Their expressions, in the same order and in sets.
     regex_sets: Vec<Arc<ExpressionSet>>,
-    /// The number of rules whose expressions do not fit into the memory, and the reason.
-    pub refused: Option<(usize, NotEnoughMemory)>,
+    /// The rules whose expressions do not fit into the memory, if there are any.
+    pub refused: Option<RefusedExpressions>,
+}
+
+/// The rules that have no effect, because their expressions do not fit into the memory.
+#[derive(Clone, Copy, Debug)]
+pub struct RefusedExpressions {
+    /// The number of these rules.
+    pub count: usize,
+    /// The error for the first one.
+    pub error: NotEnoughMemory,
 }
 
 /// Regular expressions that are compiled together.
@@ -36,9 +45,10 @@ struct ExpressionSet {
     sizes: Vec<usize>,
 }
 
-/// The number of regular expressions that are compiled together. A larger automaton would outgrow
-/// its cache.
-const REGEXES_PER_SET: usize = 250;
+/// The usual and the largest number of regular expressions that are compiled together. A larger automaton
+/// would outgrow its cache.
+const USUAL_SET_LEN: usize = 200;
+const MAX_SET_LEN: usize = 250;
 
 /// The estimated memory above which a set may outgrow its cache, and then takes a millisecond for a name.
 const SLOW_SET_BYTES: usize = 4 << 20;
@@ -82,22 +92,35 @@ impl RuleIndex {
         let mut budget = GrowthBudget::new(known.values().sum());
         let mut admitted = Vec::new();
         for &(rule, expression) in rules {
-            let size = if let Some(size) = known.get(expression.pattern()) {
-                *size
-            } else if expression.compile().is_none() {
-                continue;
-            } else {
-                let size = expression.memory();
+            let known_size = known.get(expression.pattern()).copied();
+            let size = known_size.unwrap_or_else(|| expression.memory());
+            if known_size.is_none() {
                 if let Err(error) = budget.spend(size) {
-                    self.refused.get_or_insert((0, error)).0 += 1;
+                    let refused = self
+                        .refused
+                        .get_or_insert(RefusedExpressions { count: 0, error });
+                    refused.count += 1;
                     continue;
                 }
-                size
-            };
+                if expression.compile().is_none() {
+                    continue;
+                }
+            }
             self.by_regex.push(Arc::clone(rule));
             admitted.push((expression, size));
         }
-        for expressions in admitted.chunks(REGEXES_PER_SET) {
+        let known_starts: HashSet<_> = compiled
+            .iter()
+            .filter_map(|set| set.compiled.patterns().first().map(String::as_str))
+            .collect();
+        let mut rest = &admitted[..];
+        while !rest.is_empty() {
+            let starts_set = |index: usize| {
+                rest.get(index)
+                    .is_none_or(|(next, _)| known_starts.contains(next.pattern()))
+            };
+            let expressions;
+            (expressions, rest) = rest.split_at(next_set_len(rest.len(), starts_set));
             let patterns = || {
                 expressions
                     .iter()
@@ -131,11 +154,8 @@ impl RuleIndex {
                 visit(rule);
             }
         }
-        for (set, rules) in self
-            .regex_sets
-            .iter()
-            .zip(self.by_regex.chunks(REGEXES_PER_SET))
-        {
+        let mut rules = &self.by_regex[..];
+        for set in &self.regex_sets {
             // Only `matches` allocates, and few names get that far.
             if set.is_match(name.text()) {
                 set.compiled
@@ -144,6 +164,7 @@ impl RuleIndex {
                     .filter_map(|position| rules.get(position))
                     .for_each(|rule| visit(rule));
             }
+            rules = &rules[set.sizes.len()..];
         }
     }
 }
@@ -176,6 +197,15 @@ impl ExpressionSet {
     }
 }
 
+/// Returns how many of the `remaining` expressions form the next set. It ends where a compiled one starts, if
+/// it can. Otherwise one removed rule would shift all later sets, and they would be in the memory twice.
+fn next_set_len(remaining: usize, starts_set: impl Fn(usize) -> bool) -> usize {
+    (USUAL_SET_LEN / 2..=MAX_SET_LEN)
+        .find(|index| starts_set(*index))
+        .unwrap_or(USUAL_SET_LEN)
+        .min(remaining)
+}
+
 /// Compiles the literal texts with which the expressions end, unless one has none.
 fn compile_endings(expressions: &[(&Expression, usize)]) -> Option<RegexSet> {
     let ending = |expression: &Expression| {
@@ -187,4 +217,38 @@ fn compile_endings(expressions: &[(&Expression, usize)]) -> Option<RegexSet> {
         .map(|(expression, _)| ending(expression))
         .collect();
     compile(endings?, usize::MAX).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Divides numbers into sets, after the `earlier` ones.
+    fn divide(mut numbers: &[u32], earlier: &[Vec<u32>]) -> Vec<Vec<u32>> {
+        let mut sets = Vec::new();
+        while !numbers.is_empty() {
+            let starts_set = |index: usize| {
+                numbers
+                    .get(index)
+                    .is_none_or(|next| earlier.iter().any(|set| set[0] == *next))
+            };
+            let set;
+            (set, numbers) = numbers.split_at(next_set_len(numbers.len(), starts_set));
+            sets.push(set.to_vec());
+        }
+        sets
+    }
+
+    #[test]
+    fn a_removed_or_added_expression_leaves_the_other_sets_as_they_are() {
+        let numbers: Vec<_> = (0..2_000).map(|number| 2 * number).collect();
+        let before = divide(&numbers, &[]);
+        let removed = [&numbers[..5], &numbers[6..]].concat();
+        let added = [&numbers[..5], &[9], &numbers[5..]].concat();
+        for numbers in [removed, added] {
+            let after = divide(&numbers, &before);
+            assert_eq!(after.concat(), numbers);
+            assert_eq!(after[1..], before[1..]);
+        }
+    }
 }
