@@ -183,11 +183,7 @@ impl RestoredSettings {
             .expressions
             .iter()
             .filter(|expression| !known.contains(expression));
-        let mut budget = GrowthBudget::default();
-        budget.spend(added.map(Expression::memory).sum())?;
-        // They are charged when they are compiled.
-        budget.give_up();
-        Ok(())
+        GrowthBudget::check(added.map(Expression::memory).sum())
     }
 
     /// Adds the edits that turn the `current` settings into these.

@@ -14,6 +14,7 @@ use portolan_docker::{EngineSnapshot, WorkloadSummary};
 use portolan_docker_cluster::ContainerEngineHandle;
 use portolan_memory::{GrowthBudget, NotEnoughMemory};
 use portolan_proto::{Name, Rtype, is_reverse};
+use portolan_proxies::PROXY_PATH;
 use portolan_runtime::clock::now;
 use portolan_table::{HiddenRecordReason, LayerLookupResult, TableRecordListing, TableSnapshot};
 use serde::{Deserialize, Serialize};
@@ -23,7 +24,7 @@ pub use self::item::{ContainerItem, ContainerList};
 pub use self::sites::SiteItem;
 use crate::active::ActiveConfigSnapshot;
 use crate::records::hidden::TableRecordsOfName;
-use crate::records::owner::owner;
+use crate::records::owner::{describe, owner};
 use crate::records::record_item;
 use crate::view::ServerView;
 use crate::{RecordProvenance, scan};
@@ -43,8 +44,10 @@ pub struct EngineContainers {
 /// The host, the name and the short ID of a container. Cloned machines have the same IDs.
 type ContainerKey = (String, String, String);
 
-/// The most memory that the list takes for a container or a site.
-const LISTED_BYTES: usize = 5_000;
+/// The most memory that the list takes for each source of a container, which has one for its labels and
+/// one for patterns, and for a site.
+const CONTAINER_BYTES: usize = 3_500;
+const SITE_BYTES: usize = 1_200;
 
 impl ServerView {
     /// Checks that the list of all containers and sites fits into the memory.
@@ -53,8 +56,15 @@ impl ServerView {
     ///
     /// Fails if it does not.
     pub async fn ensure_room_for_containers(&self) -> Result<(), NotEnoughMemory> {
-        let (_, stats) = self.builder.counts().await;
-        GrowthBudget::default().spend(stats.sources * LISTED_BYTES)
+        let Some(listing) = self.list_rows().await else {
+            return Ok(());
+        };
+        let bytes = |source| match describe(source) {
+            (kind, _) if kind.is_workload => CONTAINER_BYTES,
+            (kind, _) if *kind.group == PROXY_PATH => SITE_BYTES,
+            _ => 0,
+        };
+        GrowthBudget::check(listing.sources().flatten().map(bytes).sum())
     }
 
     /// Counts the containers that have records, and the hosts, without asking any engine or member.

@@ -73,7 +73,7 @@ impl RecordList {
         let id = ListingId::new(self.version().await, &filter);
         let sources = RecordSources {
             snapshot: self.view.server.table().load_full(),
-            layout: self.view.active_config.load().clone(),
+            config: self.view.active_config.load().clone(),
             plugins: self.plugins.clone(),
             host: self.view.host(),
         };
@@ -127,7 +127,7 @@ impl RecordList {
 /// Everything that a page is read from, apart from the rows of the table.
 struct RecordSources {
     snapshot: Arc<TableSnapshot>,
-    layout: Arc<ActiveConfigSnapshot>,
+    config: Arc<ActiveConfigSnapshot>,
     plugins: Vec<Arc<dyn PluginRecords>>,
     /// The name of this host.
     host: String,
@@ -155,11 +155,11 @@ impl RecordSources {
     fn offer(&self, rows: &TableRecordListing, records: &mut RecordPageBuilder<'_>) {
         let Self {
             snapshot,
-            layout,
+            config,
             host,
             ..
         } = self;
-        offer_rows(rows, snapshot, layout, host, records);
+        offer_rows(rows, snapshot, config, host, records);
         // The records of zones and plugins all belong to this host.
         if records
             .filter
@@ -168,9 +168,9 @@ impl RecordSources {
             .is_none_or(|wanted| wanted.eq_ignore_ascii_case(host))
         {
             let plugins: Vec<_> = self.plugins.iter().map(Arc::as_ref).collect();
-            ZoneRecords::new(layout).offer(records, &plugins, host);
+            ZoneRecords::new(config).offer(records, &plugins, host);
             for plugin in plugins {
-                plugin.list(layout, records, host);
+                plugin.list(config, records, host);
             }
         }
     }
@@ -180,7 +180,7 @@ impl RecordSources {
 fn offer_rows(
     listing: &TableRecordListing,
     snapshot: &TableSnapshot,
-    layout: &ActiveConfigSnapshot,
+    config: &ActiveConfigSnapshot,
     host: &str,
     records: &mut RecordPageBuilder<'_>,
 ) {
@@ -194,7 +194,7 @@ fn offer_rows(
             owner,
             all,
         }
-        .for_all_blocks(layout, row)
+        .for_all_blocks(config, row)
     };
     let mut offer = |wire: &[u8], rows: &ListedNameRecords<'_>| {
         search.match_rows(wire, rows, &mut matches);
@@ -219,7 +219,7 @@ fn offer_rows(
                 .map(|(row, _)| {
                     let reason = reason(&name, row, &all);
                     let owner = owner(&row.source, host);
-                    record_item(&name, row, layout.plugin(row.layer), reason, owner)
+                    record_item(&name, row, config.plugin(row.layer), reason, owner)
                 })
                 .collect()
         });

@@ -26,6 +26,7 @@ mod store;
 
 use std::sync::Arc;
 
+use portolan_inspection::containers::EngineContainers;
 use portolan_runtime::Tasks;
 use portolan_state::MemberRequest;
 
@@ -50,7 +51,11 @@ impl MemberReporter {
             Ok(reporter.answer_sightings())
         });
         self.answer_members(containers::TOPIC, async |reporter, _| {
-            Ok(report::json(&reporter.view.ask_engines().await).into_bytes())
+            let engines = match reporter.view.ensure_room_for_containers().await {
+                Ok(()) => reporter.view.ask_engines().await,
+                Err(_) => vec![EngineContainers::default()],
+            };
+            Ok(report::json(&engines).into_bytes())
         });
         self.answer_members(forget::TOPIC, async |reporter, request| {
             let name = String::from_utf8_lossy(&request.body);

@@ -47,6 +47,18 @@ impl GrowthBudget {
         Ok(())
     }
 
+    /// Checks that `bytes` more can be allocated for a moment, without counting them against other loads.
+    ///
+    /// # Errors
+    ///
+    /// Fails if they do not fit.
+    pub fn check(bytes: usize) -> Result<(), NotEnoughMemory> {
+        let mut budget = Self::default();
+        budget.spend(bytes)?;
+        budget.give_up();
+        Ok(())
+    }
+
     /// Leaves the memory to other loads, because none of the additions will be made.
     pub fn give_up(self) {
         take_back_spent(self.spent);

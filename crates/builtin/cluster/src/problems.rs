@@ -449,7 +449,7 @@ pub(crate) fn too_many_records(member: &MemberId, records: usize, why: RecordRej
             "It has at least {records} records. Changes to its names are ignored."
         ))
         .with_remedy(match why {
-            RecordRejection::NoMemory => "This server has not enough memory for them. Raise its memory limit, or use fewer names.",
+            RecordRejection::NoMemory => "There is not enough memory for them. Raise this server's memory limit, or use fewer names.",
             _ => RAISE_LIMIT,
         })
 }

@@ -79,8 +79,11 @@ impl<'f> RecordPageBuilder<'f> {
         self.total += count;
         self.key.clear();
         write_sort_key(name, &mut self.key);
-        self.collector
-            .take_if(|collector| collector.add(&self.key).is_err());
+        if let Some(collector) = &mut self.collector
+            && collector.add(&self.key).is_err()
+        {
+            self.collector = None;
+        }
         if self.after.as_ref().is_some_and(|after| self.key <= *after) {
             return;
         }

@@ -41,7 +41,6 @@ pub(super) struct ListingId(String, RecordFilter);
 pub(super) struct NameCollector {
     octets: Vec<u8>,
     keys: Vec<Range<u32>>,
-    budget: GrowthBudget,
 }
 
 /// The sort keys of distinct names, in their order.
@@ -114,9 +113,10 @@ impl ListingId {
 
 impl NameCollector {
     pub(super) fn add(&mut self, key: &[u8]) -> Result<(), NotEnoughMemory> {
-        // A vector may be half empty.
-        self.budget
-            .spend(2 * (key.len() + size_of::<Range<u32>>()))?;
+        if self.octets.len() + key.len() > self.octets.capacity() {
+            // Both vectors are about to double.
+            GrowthBudget::check(self.octets.len() + size_of_val(&*self.keys))?;
+        }
         let end = |octets: &[u8]| u32::try_from(octets.len()).unwrap_or(u32::MAX);
         let start = end(&self.octets);
         self.octets.extend_from_slice(key);
@@ -125,9 +125,7 @@ impl NameCollector {
     }
 
     pub(super) fn into_sorted(self) -> SortedNames {
-        let Self {
-            octets, mut keys, ..
-        } = self;
+        let Self { octets, mut keys } = self;
         keys.sort_unstable_by_key(|key| key_at(&octets, key));
         keys.dedup_by_key(|key| key_at(&octets, key));
         SortedNames {

@@ -1,5 +1,7 @@
 use std::time::Duration;
 
+use portolan_corefile::key::ServerBlockScheme;
+
 use super::*;
 use crate::clock::now;
 use crate::testing;
@@ -56,6 +58,37 @@ fn a_client_with_too_many_connections_loses_its_own() {
     let closed: Vec<bool> = own.iter().map(CancellationToken::is_cancelled).collect();
     assert_eq!(closed, [true, true, false, false]);
     assert!(!other.is_cancelled());
+}
+
+#[test]
+fn a_quic_connection_takes_the_memory_of_several_over_tls() {
+    let mut connections = connections(100, 100);
+    connections.limits.encrypted_octets = 4 * TLS_OCTETS;
+    let open = |scheme| {
+        let token = CancellationToken::new();
+        let id = connections.add(client(1), Arc::default(), token.clone(), now());
+        let listener = ListenAddr {
+            ip: None,
+            scope: 0,
+            port: 853,
+            scheme,
+        };
+        connections.admit(
+            id,
+            client(1),
+            ConnectionQuota {
+                listener,
+                per_listener: 100,
+                is_encrypted: true,
+            },
+        );
+        token
+    };
+    let over_tls = [ServerBlockScheme::Tls; 4].map(open);
+    let closed = || over_tls.iter().filter(|token| token.is_cancelled()).count();
+    assert_eq!(closed(), 0);
+    open(ServerBlockScheme::Quic);
+    assert_eq!(closed(), 3);
 }
 
 /// Creates a registry with the given total and per-client limits.
