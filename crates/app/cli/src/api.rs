@@ -73,12 +73,7 @@ pub(crate) fn show_pages<T: DeserializeOwned>(
             None => address.get(path)?,
         };
         let page: ListPage<T> = parse_response(&body)?;
-        let lines = format(&page);
-        if count == 0 {
-            show(server, &body, lines);
-        } else if !page.items.is_empty() {
-            print(&escape_lines(&lines[1..]).join("\n"));
-        }
+        show_part(server, &body, format(&page), count == 0);
         count += page.items.len();
         after = page.next;
         if after.is_none() || server.json {
@@ -147,6 +142,15 @@ pub fn show(server: &ServerConnectionArgs, body: &str, lines: Vec<String>) {
         *first = format!("\u{1b}[1m{first}\u{1b}[0m");
     }
     print(&lines.join("\n"));
+}
+
+/// Like [`show`], for one part of a table. Only the first part has the heading, which is its first line.
+pub fn show_part(server: &ServerConnectionArgs, body: &str, lines: Vec<String>, is_first: bool) {
+    if is_first {
+        show(server, body, lines);
+    } else if lines.len() > 1 {
+        print(&escape_lines(&lines[1..]).join("\n"));
+    }
 }
 
 fn escape_lines(lines: &[String]) -> Vec<String> {

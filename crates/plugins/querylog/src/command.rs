@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use portolan_cli::api::{
-    ServerConnectionArgs, api_path, fetch, parse_response, post, search_text, show,
+    ServerConnectionArgs, api_path, fetch, parse_response, post, search_text, show, show_part,
 };
 use portolan_cli::exit::EXIT_DEGRADED;
 use portolan_cli::terminal::{print, print_error, try_print};
@@ -71,6 +71,9 @@ const DEFAULT_SHORT_LIMIT: u32 = 20;
 /// The number of entries in one request. Even the largest entries then fit in a response.
 const PAGE_SIZE: usize = 200;
 
+/// The number of entries whose columns are aligned and printed together.
+const PRINTED_AT_ONCE: usize = 1_000;
+
 const FOLLOW_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The time that each request of `--follow` covers, which spares the server a scan of all entries.
@@ -107,25 +110,48 @@ impl PluginCommand for QueriesArgs {
 
 fn list(options: &ServerOptions, args: &QueriesArgs) -> anyhow::Result<()> {
     let limit = args.limit.unwrap_or(DEFAULT_LIMIT) as usize;
-    let list = args.fetch_entries(options, args.since.as_ref(), limit, |_| true)?;
     if args.server.json {
+        let list = args.fetch_entries(
+            options,
+            args.since.as_ref(),
+            args.after.clone(),
+            limit,
+            |_| true,
+        )?;
         print(&serde_json::to_string(&list)?);
-    } else {
-        list.notes().iter().for_each(|note| print_error(note));
-        if list.items.is_empty() {
+        return Ok(());
+    }
+    let mut after = args.after.clone();
+    let mut count = 0;
+    loop {
+        let size = PRINTED_AT_ONCE.min(limit - count);
+        let list = args.fetch_entries(options, args.since.as_ref(), after, size, |_| true)?;
+        if count == 0 {
+            list.notes().iter().for_each(|note| print_error(note));
+        }
+        if list.items.is_empty() && count == 0 {
             print_error("No queries found.");
         } else {
-            show(&args.server, "", show_logged_queries(&list.items));
+            show_part(
+                &args.server,
+                "",
+                show_logged_queries(&list.items),
+                count == 0,
+            );
         }
-        if list.next.is_some() {
+        count += list.items.len();
+        if list.next.is_none() {
+            return Ok(());
+        }
+        if count >= limit || list.items.is_empty() {
             print_error(&format!(
-                "These are {} of {} entries. Use --limit to see more.",
-                list.items.len(),
+                "These are {count} of {} entries. Use --limit to see more.",
                 list.total
             ));
+            return Ok(());
         }
+        after = list.next;
     }
-    Ok(())
 }
 
 fn top(options: &ServerOptions, args: &QueriesArgs, field: &String) -> anyhow::Result<()> {
@@ -177,7 +203,13 @@ fn follow(options: &ServerOptions, args: &QueriesArgs) -> anyhow::Result<()> {
     let window = FOLLOW_WINDOW.to_owned();
     let mut printed: BTreeMap<Option<String>, PrintedPosition> = BTreeMap::new();
     let limit = args.limit.unwrap_or(DEFAULT_SHORT_LIMIT) as usize;
-    let mut list = args.fetch_entries(options, args.since.as_ref(), limit, |_| true)?;
+    let mut list = args.fetch_entries(
+        options,
+        args.since.as_ref(),
+        args.after.clone(),
+        limit,
+        |_| true,
+    )?;
     // A member without an entry on the first page continues from the oldest time on that page.
     let start = list.items.last().map(|item| item.time.clone());
     let mut notes = Vec::new();
@@ -204,7 +236,13 @@ fn follow(options: &ServerOptions, args: &QueriesArgs) -> anyhow::Result<()> {
         list = loop {
             #[expect(clippy::disallowed_methods, reason = "the command ends by a signal")]
             std::thread::sleep(FOLLOW_INTERVAL);
-            match args.fetch_entries(options, Some(&window), MAX_FOLLOWED, is_new) {
+            match args.fetch_entries(
+                options,
+                Some(&window),
+                args.after.clone(),
+                MAX_FOLLOWED,
+                is_new,
+            ) {
                 Ok(list) => break list,
                 Err(error) if failures == MAX_FOLLOW_FAILURES => return Err(error),
                 Err(_) => failures += 1,
@@ -241,11 +279,11 @@ impl QueriesArgs {
         &self,
         options: &ServerOptions,
         since: Option<&String>,
+        mut after: Option<String>,
         limit: usize,
         is_wanted: impl Fn(&LoggedQuery) -> bool,
     ) -> anyhow::Result<LoggedQueryList> {
         let mut items = Vec::new();
-        let mut after = self.after.clone();
         loop {
             let size = PAGE_SIZE.min(limit - items.len()).to_string();
             let more = [

@@ -10,6 +10,8 @@
 //! | names | For each distinct name, its first label and the number of its parent |
 //! | rows | The numbers of each entry: see [`ChunkRow::write`] |
 
+use parking_lot::Mutex;
+
 use crate::encoding::{ByteReader, write_bytes, write_difference, write_number};
 use crate::entry::EncodedEntry;
 
@@ -20,6 +22,16 @@ pub(crate) struct SealedChunk {
     /// The CRC-32 of the bytes.
     pub(crate) checksum: u32,
     bytes: Box<[u8]>,
+    /// The result of the last search that has read all entries, for its later pages.
+    pub(crate) last_count: Mutex<Option<ChunkCount>>,
+}
+
+/// The number of a chunk's entries that meet a filter, and of their queries.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ChunkCount {
+    pub(crate) filter_hash: u64,
+    pub(crate) entries: u64,
+    pub(crate) queries: u64,
 }
 
 /// The summary of a chunk, with which searches and evictions skip it.
@@ -116,6 +128,7 @@ impl SealedChunk {
             header,
             checksum: crc32fast::hash(&bytes),
             bytes: bytes.into(),
+            last_count: Mutex::default(),
         }
     }
 
@@ -129,6 +142,7 @@ impl SealedChunk {
             header,
             checksum,
             bytes: bytes.into(),
+            last_count: Mutex::default(),
         })
     }
 

@@ -1,16 +1,18 @@
 //! Scans a snapshot of one member's history.
 
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::ops::Range;
 
 use portolan_clients::{ClientDirectory, DeviceAddresses};
 
+use super::filter::HistoryFilter;
 use super::item::LoggedQuery;
 use super::names::{NameMatcher, presentation};
 use super::request::{HistorySearch, MemberSearchResult};
 use super::top::{TopCounter, as_text};
 use crate::encoding::ByteReader;
 use crate::entry::RecordedClient;
-use crate::history::chunk::{ChunkRow, ChunkTables, SealedChunk};
+use crate::history::chunk::{ChunkCount, ChunkHeader, ChunkRow, ChunkTables, SealedChunk};
 use crate::history::segments::HistorySegment;
 use crate::identity::AddressedDevice;
 
@@ -34,6 +36,7 @@ pub(crate) struct ScanBounds {
 struct HistoryScan<'a> {
     search: &'a HistorySearch,
     bounds: &'a ScanBounds,
+    filter_hash: u64,
     matchers: Vec<NameMatcher>,
     devices: DeviceAddresses,
     /// The device that the address in the filter stands for.
@@ -71,13 +74,14 @@ pub(crate) fn scan(
         devices,
         search,
         bounds,
+        filter_hash: hash(&search.filter),
         matchers: text.into_iter().chain(name).collect(),
         names: TopCounter::default(),
         clients: TopCounter::default(),
         result: MemberSearchResult::default(),
     };
     for chunk in segments.iter().flat_map(|it| &it.chunks).rev() {
-        scan.read_chunk(chunk);
+        scan.add_chunk(chunk);
     }
     MemberSearchResult {
         top_names: scan.names.finish(search.top_names, presentation),
@@ -86,7 +90,46 @@ pub(crate) fn scan(
     }
 }
 
+fn hash(filter: &HistoryFilter) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    portolan_admin::handler::json(filter).hash(&mut hasher);
+    hasher.finish()
+}
+
 impl HistoryScan<'_> {
+    /// Adds a chunk to the result. A later page reads only its own chunks, and takes the counts of the
+    /// others from the first page.
+    fn add_chunk(&mut self, chunk: &SealedChunk) {
+        let is_whole = self.bounds.contain(&chunk.header);
+        if is_whole && let Some(count) = self.earlier_count(chunk) {
+            self.result.entries += count.entries;
+            self.result.queries += count.queries;
+            return;
+        }
+        let entries_before = self.result.entries;
+        let queries_before = self.result.queries;
+        self.read_chunk(chunk);
+        if is_whole {
+            *chunk.last_count.lock() = Some(ChunkCount {
+                filter_hash: self.filter_hash,
+                entries: self.result.entries - entries_before,
+                queries: self.result.queries - queries_before,
+            });
+        }
+    }
+
+    /// Returns the count of an earlier page, if that is all that this page needs of the chunk.
+    fn earlier_count(&self, chunk: &SealedChunk) -> Option<ChunkCount> {
+        let is_first_page = self.bounds.ids.end == u64::MAX;
+        let has_rankings = self.search.top_names > 0 || self.search.top_clients > 0;
+        let may_have_items = chunk.header.first_id < self.bounds.ids.end && !self.result.has_more;
+        if is_first_page || has_rankings || may_have_items {
+            return None;
+        }
+        let count = *chunk.last_count.lock();
+        count.filter(|count| count.filter_hash == self.filter_hash)
+    }
+
     fn read_chunk(&mut self, chunk: &SealedChunk) {
         let Some(accepted) = self.accepted_values(chunk) else {
             return;
@@ -203,6 +246,17 @@ impl HistoryScan<'_> {
                     .add(client.label(&self.devices).as_bytes(), *count);
             }
         }
+    }
+}
+
+impl ScanBounds {
+    /// Returns whether the bounds leave out no entry of a chunk.
+    fn contain(&self, chunk: &ChunkHeader) -> bool {
+        chunk.first_id >= self.ids.start
+            && chunk.oldest_ms >= self.since_ms.max(self.from_ms)
+            && self
+                .until_ms
+                .is_none_or(|until_ms| chunk.newest_ms <= until_ms)
     }
 }
 
