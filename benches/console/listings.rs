@@ -289,7 +289,7 @@ fn with_rules(build: &PortolanBuild, count: u32) -> anyhow::Result<ListedServer>
 
 fn with_clients(build: &PortolanBuild, count: u32) -> anyhow::Result<ListedServer> {
     let client = |number| {
-        let value = json!({"ids": [address(number)]}).to_string();
+        let value = json!({"ids": [address(number)], "group": "default"}).to_string();
         json!({"key": format!("client/c{number}"), "value": value})
     };
     with_settings(build, (0..count).map(client))

@@ -8,11 +8,11 @@ use portolan_admin::error::UrlParameterError;
 use portolan_admin::fields;
 use portolan_admin::fields::{Fields, Parsed};
 use portolan_household::record::CustomRrset;
-use portolan_inspection::ListPage;
 use portolan_inspection::explain::query::{ExplainClientParam, ExplainQueryParams};
 use portolan_inspection::items::RecordState;
 use portolan_inspection::list::PageRequest;
 use portolan_inspection::records::filter::RecordFilter;
+use portolan_inspection::{ListPage, ListPager};
 use portolan_proto::{Name, Rtype};
 use portolan_zone::rtype_of;
 use schemars::JsonSchema;
@@ -247,6 +247,18 @@ pub fn paginated<T>(
     key: impl Fn(&T) -> String,
 ) -> Result<ListPage<T>, UrlParameterError> {
     ListPage::paginate(items, &pagination(query)?, key).ok_or_else(stale_cursor)
+}
+
+/// Like [`paginated`], for a list that can be long. `all` makes it, unless `pager` still has it.
+pub fn paginated_by<T>(
+    pager: &ListPager<T>,
+    query: &str,
+    all: impl FnOnce() -> Vec<T>,
+    key: impl Fn(&T) -> String,
+) -> Result<ListPage<T>, UrlParameterError> {
+    pager
+        .page("", &pagination(query)?, all, key)
+        .ok_or_else(stale_cursor)
 }
 
 /// The parameters of a request for the list of clients.

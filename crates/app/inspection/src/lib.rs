@@ -41,7 +41,7 @@ pub use self::items::{
     BlockingDetails, ExplainedQuery, ExplanationStep, NameChangeItem, QueryExplanation, RecordItem,
     RecordProvenance, RecordSourceItem, SecondaryAnswerCause, TopQueriedName, UpstreamItem,
 };
-pub use self::list::ListPage;
+pub use self::list::{ListPage, ListPager};
 pub use self::status::etcd::EtcdSourceItem;
 pub use self::status::pools::item::{AddressPoolItem, PoolHostItem, PoolTargetItem};
 pub use self::status::summary::ServerStatus;

@@ -1,5 +1,10 @@
 //! Pagination of long lists.
 
+use std::time::{Duration, Instant};
+use std::vec;
+
+use parking_lot::Mutex;
+use portolan_runtime::clock::now;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -24,23 +29,91 @@ pub struct PageRequest {
     pub limit: usize,
 }
 
+/// The pages of a list that has no version and must be made as a whole. A client that reads page after page
+/// gets them from one list, so that the time is linear.
+#[derive(Debug)]
+pub struct ListPager<T>(Mutex<Option<Continuation<T>>>);
+
+/// The request that would follow the last page, and the items for it.
+#[derive(Debug)]
+struct Continuation<T> {
+    search: String,
+    next: String,
+    until: Instant,
+    rest: ListRemainder<T>,
+}
+
+/// The items of a list that no page has taken yet.
+#[derive(Debug)]
+struct ListRemainder<T> {
+    items: vec::IntoIter<T>,
+    total: usize,
+}
+
+/// The time after a page in which the next one is taken from the same list.
+const CONTINUATION_TIME: Duration = Duration::from_secs(1);
+
 impl<T> ListPage<T> {
     /// Returns the `wanted` page of the list `all`, whose items each have a unique `key`. Returns
     /// `None` if no item has the key `wanted.after`.
     pub fn paginate(all: Vec<T>, wanted: &PageRequest, key: impl Fn(&T) -> String) -> Option<Self> {
+        Some(ListRemainder::after(all, wanted, &key)?.take_page(wanted.limit, key))
+    }
+}
+
+impl<T> ListPager<T> {
+    /// Like [`ListPage::paginate`]. `all` makes the list of the items that match `search`, and is not called
+    /// for a request that continues the last page at once.
+    pub fn page(
+        &self,
+        search: &str,
+        wanted: &PageRequest,
+        all: impl FnOnce() -> Vec<T>,
+        key: impl Fn(&T) -> String,
+    ) -> Option<ListPage<T>> {
+        let last = self.0.lock().take();
+        let continued = last.filter(|last| {
+            last.search == search && wanted.after.as_ref() == Some(&last.next) && now() < last.until
+        });
+        let mut rest = match continued {
+            Some(last) => last.rest,
+            None => ListRemainder::after(all(), wanted, &key)?,
+        };
+        let page = rest.take_page(wanted.limit, key);
+        *self.0.lock() = page.next.clone().map(|next| Continuation {
+            search: search.to_owned(),
+            next,
+            until: now() + CONTINUATION_TIME,
+            rest,
+        });
+        Some(page)
+    }
+}
+
+impl<T> Default for ListPager<T> {
+    fn default() -> Self {
+        Self(Mutex::new(None))
+    }
+}
+
+impl<T> ListRemainder<T> {
+    fn after(all: Vec<T>, wanted: &PageRequest, key: impl Fn(&T) -> String) -> Option<Self> {
         let total = all.len();
-        let first = match &wanted.after {
-            None => 0,
-            Some(after) => all.iter().position(|item| key(item) == *after)? + 1,
-        };
-        let items: Vec<T> = all.into_iter().skip(first).take(wanted.limit).collect();
-        let has_more = first + items.len() < total;
-        let next = if has_more {
-            items.last().map(key)
-        } else {
-            None
-        };
-        Some(Self { items, total, next })
+        let mut items = all.into_iter();
+        if let Some(after) = &wanted.after {
+            items.find(|item| key(item) == *after)?;
+        }
+        Some(Self { items, total })
+    }
+
+    fn take_page(&mut self, limit: usize, key: impl Fn(&T) -> String) -> ListPage<T> {
+        let items: Vec<T> = self.items.by_ref().take(limit).collect();
+        let is_last = self.items.as_slice().is_empty();
+        ListPage {
+            next: if is_last { None } else { items.last().map(key) },
+            total: self.total,
+            items,
+        }
     }
 }
 
@@ -64,5 +137,25 @@ mod tests {
         assert_eq!(part(), (vec![1], 5, None));
         wanted.after = Some("9".to_owned());
         assert_eq!(ListPage::paginate(vec![1], &wanted, i32::to_string), None);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_prompt_request_for_the_next_page_continues_the_list() {
+        let pager = ListPager::default();
+        let page = |search, after: Option<&str>, all: &[i32]| {
+            let wanted = PageRequest {
+                after: after.map(str::to_owned),
+                limit: 1,
+            };
+            pager
+                .page(search, &wanted, || all.to_vec(), i32::to_string)
+                .unwrap()
+                .items
+        };
+        assert_eq!(page("", None, &[1, 2, 3]), [1]);
+        assert_eq!(page("", Some("1"), &[]), [2]);
+        assert_eq!(page("other", Some("2"), &[2, 4, 5]), [4]);
+        tokio::time::advance(CONTINUATION_TIME).await;
+        assert_eq!(page("other", Some("4"), &[4, 6]), [6]);
     }
 }

@@ -29,7 +29,7 @@ use portolan_backup::{BackupPart, BackupPlugin};
 use portolan_clients::ClientIdentity;
 use portolan_console::page::render;
 use portolan_console::page::view::PageLayout;
-use portolan_console::parameters::paginated;
+use portolan_console::parameters::{paginated, paginated_by};
 use portolan_console::{
     ClientPagePlugin, ClientSections, Console, ConsolePlugin, ControlsPlugin, Operation,
     OverviewPlugin, PageLink, PluginRegistry, RoutePlugin,
@@ -38,7 +38,7 @@ use portolan_household::catalog::CATALOG;
 use portolan_inspection::clients::devices::Device;
 use portolan_inspection::status::StatusPlugin;
 use portolan_inspection::{
-    ActiveConfigSnapshot, ExplainContext, ExplainPlugin, QueryExplanation, ServerStatus,
+    ActiveConfigSnapshot, ExplainContext, ExplainPlugin, ListPager, QueryExplanation, ServerStatus,
 };
 use portolan_members::{BlockingPlugin, BlockingReport};
 use portolan_runtime::BoxFuture;
@@ -101,10 +101,11 @@ impl RoutePlugin for BlocklistService {
                 BlockPauseItem::clients,
             ))
         });
-        let clients = handler(state, async |state, request| {
+        let paged = (state.clone(), Arc::new(ListPager::default()));
+        let clients = handler(&paged, async |(state, pager), request| {
             let configured = state.console.view.clients.configured_names();
-            let clients = NamedClientItem::all(&state.service.index(), &configured);
-            respond(paginated(&request.query, clients, |client| {
+            let all = || NamedClientItem::all(&state.service.index(), &configured);
+            respond(paginated_by(&pager, &request.query, all, |client| {
                 client.name.clone()
             }))
         });

@@ -14,8 +14,8 @@ use portolan_inspection::explain::query::{ExplainError, Reader};
 use portolan_inspection::records::owner::change_item;
 use portolan_inspection::status::pools::pool_items;
 use portolan_inspection::{
-    AddressPoolItem, ClientItem, ListPage, NameChangeItem, QueryExplanation, ServerStatus,
-    TopQueriedName,
+    AddressPoolItem, ClientItem, ListPage, ListPager, NameChangeItem, QueryExplanation,
+    ServerStatus, TopQueriedName,
 };
 use portolan_table::NameCounts;
 
@@ -26,15 +26,16 @@ use super::wan;
 use crate::Console;
 use crate::flush::FLUSH_PATH;
 use crate::openapi::openapi_document;
-use crate::parameters::{self, ClientListParams, paginated};
+use crate::parameters::{self, ClientListParams, paginated, paginated_by};
 
 /// The number of names that `top_names` returns at most.
 const MAX_TOP_NAMES: usize = 10;
 
 pub(super) fn api_routes(console: &Console) -> Vec<AdminRoute> {
-    let clients = handler(console, async |console, request| {
+    let state = (console.clone(), Arc::new(ListPager::default()));
+    let clients = handler(&state, async |(console, pager), request| {
         let params = Fields::parse(&request.query).and_then(ClientListParams::read);
-        respond(params.and_then(|params| list_clients(&console, &params)))
+        respond(params.and_then(|params| list_clients(&console, &pager, &params)))
     });
     vec![
         openapi_route(console),
@@ -69,12 +70,7 @@ pub(super) fn api_routes(console: &Console) -> Vec<AdminRoute> {
                 format!("{} {}", source.kind, source.name)
             }))
         }),
-        get("/api/v1/upstreams", console, async |console, request| {
-            let upstreams = console.status.upstreams();
-            respond(paginated(&request.query, upstreams, |upstream| {
-                upstream.address.clone()
-            }))
-        }),
+        upstreams_route(console),
         get("/api/v1/pools", console, async |console, request| {
             respond(list_pools(&console, &request.query))
         }),
@@ -122,6 +118,20 @@ fn openapi_route(console: &Console) -> AdminRoute {
             let text =
                 document.get_or_init(|| openapi_document(&all_operations(&console)).to_string());
             AdminResponse::Json(text.clone())
+        },
+    )
+}
+
+fn upstreams_route(console: &Console) -> AdminRoute {
+    let state = (console.clone(), Arc::new(ListPager::default()));
+    get(
+        "/api/v1/upstreams",
+        &state,
+        async |(console, pager), request| {
+            let all = || console.status.upstreams();
+            respond(paginated_by(&pager, &request.query, all, |upstream| {
+                upstream.address.clone()
+            }))
         },
     )
 }
@@ -261,16 +271,23 @@ fn list_pools(
 /// Returns one page of the clients that match the parameters.
 fn list_clients(
     console: &Console,
+    pager: &ListPager<ClientItem>,
     params: &ClientListParams,
 ) -> Result<ListPage<ClientItem>, UrlParameterError> {
-    let summaries = console.view.clients.list();
-    let household = console.view.household();
-    let items = summaries
-        .iter()
-        .map(|summary| ClientItem::new(summary, &household))
-        .filter(|item| item.contains(&params.text))
-        .collect();
-    ListPage::paginate(items, &params.page, ClientItem::key).ok_or_else(parameters::stale_cursor)
+    let all = || {
+        let household = console.view.household();
+        console
+            .view
+            .clients
+            .list()
+            .iter()
+            .map(|summary| ClientItem::new(summary, &household))
+            .filter(|item| item.contains(&params.text))
+            .collect()
+    };
+    pager
+        .page(&params.text, &params.page, all, ClientItem::key)
+        .ok_or_else(parameters::stale_cursor)
 }
 
 /// Returns the most frequently queried names since sampling was turned on, in descending order.

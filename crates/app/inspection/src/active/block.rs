@@ -55,6 +55,8 @@ pub struct ActiveServerBlock {
     pub states: PluginStates,
     /// The directive, apex and location of each zone that the configuration names.
     zone_locations: Vec<(&'static str, Name, String)>,
+    /// The location of each `forward` directive.
+    stanza_locations: Vec<String>,
     /// The first name and the location of each pool.
     pool_locations: Vec<(Name, String)>,
     /// The upstreams and the cache, or `None` if the block does not forward.
@@ -118,6 +120,11 @@ impl ActiveServerBlock {
             stages: stages
                 .iter()
                 .map(|stage| (stage.name, format_location(&stage.position)))
+                .collect(),
+            stanza_locations: stages
+                .iter()
+                .filter(|stage| DirectiveKind::from_name(stage.name) == DirectiveKind::Forward)
+                .map(|stage| format_location(&stage.position))
                 .collect(),
             source_kinds: block
                 .sources()
@@ -233,11 +240,7 @@ impl ActiveServerBlock {
 
     /// Returns the location of the block's `forward` directive with this index.
     pub(crate) fn stanza_location(&self, number: usize) -> Option<String> {
-        self.stages
-            .iter()
-            .filter(|(name, _)| DirectiveKind::from_name(name) == DirectiveKind::Forward)
-            .map(|(_, written)| written.clone())
-            .nth(number)
+        self.stanza_locations.get(number).cloned()
     }
 
     /// Returns the location of the line for `name` among those that were merged into the `forward`
