@@ -248,7 +248,7 @@ fn encryption_has_no_thread_of_its_own_with_or_without_a_listener() -> anyhow::R
     eventually(|| {
         let without = threads(&plain)?;
         let with = threads(&encrypted)?;
-        let names = ["admin", "log-writer", "portolan", "query", "udp"];
+        let names = ["admin", "console", "log-writer", "portolan", "query", "udp"];
         ensure!(without.keys().map(String::as_str).eq(names), "{without:?}");
         ensure!(without == with, "{without:?} {with:?}");
         Ok(())

@@ -16,10 +16,10 @@ pub(super) const CASES: &[LimitCase] = &[
         with_file("import data", "#".repeat((64 << 20) + 1))
     }),
     ("imports of snippets", "(10000) exceeded", || {
-        snippet("import s", 1)
+        snippet("", 10_001)
     }),
     ("imports of files", "(100000) exceeded", || {
-        with_file("import data", "import data".to_owned())
+        with_file(&"import data\n".repeat(100_001), String::new())
     }),
     (
         "words of a configuration, with imports and variables",
