@@ -14,7 +14,6 @@ use portolan_config::{
     ConfigWarning, LoadedConfig, ServerBlock, ServerBlockScheme, SourcePosition, ValidatedConfig,
 };
 use portolan_forward::{ForwardConfig, UpstreamConfig};
-use portolan_inspection::ActiveConfigSnapshot;
 use portolan_server::bind;
 
 pub use self::finding::ConfigCheckFinding;
@@ -116,7 +115,7 @@ fn unchangeable_zones(block: &ServerBlock) -> Vec<ConfigWarning> {
 /// the position of its directive.
 fn startup_errors(config: &ValidatedConfig) -> Vec<(SourcePosition, anyhow::Error)> {
     let mut refused = Vec::new();
-    if let Err((position, error)) = memory::ensure_room(config, &ActiveConfigSnapshot::default()) {
+    if let Err((position, error)) = memory::ensure_room_at_start(config) {
         refused.push((position.clone(), error.into()));
     }
     for block in &config.blocks {

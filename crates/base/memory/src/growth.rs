@@ -1,6 +1,6 @@
 //! Admits additions to something that stays in memory, such as containers or dynamic records.
 
-use crate::limit::MemoryLimit;
+use crate::limit::{MemoryLimit, cgroup_limit};
 use crate::usage::{NotEnoughMemory, UNCHECKED_BYTES, Usage, add_spent, take_back_spent};
 
 /// The memory by which a collection may grow in one step, such as one event or one list.
@@ -24,6 +24,14 @@ impl GrowthBudget {
     pub fn new(held: usize) -> Self {
         Self {
             held: held as u64,
+            ..Self::default()
+        }
+    }
+
+    /// Creates the budget that a process would have if it were alone under the limit.
+    pub fn of_new_process() -> Self {
+        Self {
+            start: Some(Usage::unused(cgroup_limit().unwrap_or(u64::MAX))),
             ..Self::default()
         }
     }

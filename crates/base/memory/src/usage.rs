@@ -8,7 +8,8 @@ use crate::limit::MemoryLimit;
 /// The error for an input that does not fit into the free memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "not enough memory, because only {free_mib} of {limit_mib} MiB are free: raise the memory limit, or make the input smaller"
+    "not enough memory, because this needs more than the {free_mib} MiB that are free: raise the memory limit of \
+     {limit_mib} MiB, or make the input smaller"
 )]
 pub struct NotEnoughMemory {
     /// The memory that the input could have had.
@@ -62,6 +63,14 @@ impl Usage {
             limit,
             used,
             spent_by_others,
+        }
+    }
+
+    pub(crate) fn unused(limit: u64) -> Self {
+        Self {
+            limit,
+            used: 0,
+            spent_by_others: total_spent(),
         }
     }
 

@@ -282,7 +282,9 @@ fn describe(cause: &OmissionCause, place: &Place) -> (ProblemKind, String, Strin
             return (FILE_TOO_LARGE, title, remedy);
         }
         OmissionCause::NoMemory(limit_mib) => {
-            let title = format!("There is not enough memory for the new names from {place} on.");
+            let title = format!(
+                "There is not enough memory for all sites. The first without a name is at {place}."
+            );
             let remedy = format!(
                 "Raise the memory limit of {limit_mib} MiB, or remove sites from the proxy."
             );

@@ -198,7 +198,7 @@ impl DynamicZone {
             })?;
         timeout(UPDATE_TIMEOUT, self.wait_until_loaded())
             .await
-            .map_err(|_| Refusal::new(RefusalKind::NotReady, "the zone is still loading"))?;
+            .map_err(|_| self.not_loaded())?;
         let (reply, receiver) = oneshot::channel();
         let job = WriterJob {
             change: Arc::clone(change),
@@ -212,6 +212,16 @@ impl DynamicZone {
             .try_send(job)
             .map_err(|_| not_dynamic_any_more())?;
         Ok(receiver)
+    }
+
+    fn not_loaded(&self) -> Refusal {
+        let refusal = Refusal::new(RefusalKind::NotReady, "the zone is still loading");
+        match &*self.shared.error.borrow() {
+            Some(error) => {
+                refusal.with_hint(format!("Its store has failed: {error}. {}", error.remedy))
+            }
+            None => refusal,
+        }
     }
 
     /// Waits for the stored records, and for the other sources. Before those have loaded, an update

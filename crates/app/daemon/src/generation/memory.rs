@@ -42,6 +42,18 @@ pub(crate) fn ensure_room<'c>(
     Ok(())
 }
 
+/// Like [`ensure_room`], for a server that starts with the whole memory limit. One that runs now does not count.
+pub(crate) fn ensure_room_at_start(
+    config: &ValidatedConfig,
+) -> Result<(), (&SourcePosition, NotEnoughMemory)> {
+    let mut budget = GrowthBudget::of_new_process();
+    config.blocks.iter().try_for_each(|block| {
+        budget
+            .spend(rebuilt_bytes(block) + retained_bytes(block))
+            .map_err(|error| (&block.position, error))
+    })
+}
+
 /// Estimates the parts of a block that each reload builds again.
 fn rebuilt_bytes(block: &ServerBlock) -> usize {
     let of_stanzas: usize = block
