@@ -16,7 +16,9 @@ use portolan_memory::{GrowthBudget, NotEnoughMemory};
 use portolan_proto::{Name, Rtype, is_reverse};
 use portolan_proxies::PROXY_PATH;
 use portolan_runtime::clock::now;
-use portolan_table::{HiddenRecordReason, LayerLookupResult, TableRecordListing, TableSnapshot};
+use portolan_table::{
+    HiddenRecordReason, LayerLookupResult, SourceKind, TableRecordListing, TableSnapshot,
+};
 use serde::{Deserialize, Serialize};
 
 use self::item::ContainerFacts;
@@ -44,10 +46,9 @@ pub struct EngineContainers {
 /// The host, the name and the short ID of a container. Cloned machines have the same IDs.
 type ContainerKey = (String, String, String);
 
-/// The most memory that the list takes for each source of a container, which has one for its labels and
-/// one for patterns, and for a site.
-const CONTAINER_BYTES: usize = 3_500;
-const SITE_BYTES: usize = 1_200;
+/// The most memory that the list takes for a source of containers or sites, and for each of its rows.
+const SOURCE_BYTES: usize = 700;
+const ROW_BYTES: usize = 700;
 
 impl ServerView {
     /// Checks that the list of all containers and sites fits into the memory.
@@ -59,12 +60,8 @@ impl ServerView {
         let Some(listing) = self.list_rows().await else {
             return Ok(());
         };
-        let bytes = |source| match describe(source) {
-            (kind, _) if kind.is_workload => CONTAINER_BYTES,
-            (kind, _) if *kind.group == PROXY_PATH => SITE_BYTES,
-            _ => 0,
-        };
-        GrowthBudget::check(listing.sources().flatten().map(bytes).sum())
+        let checked = scan::run(move || GrowthBudget::check(list_memory(&listing)));
+        checked.await.unwrap_or(Ok(()))
     }
 
     /// Counts the containers that have records, and the hosts, without asking any engine or member.
@@ -176,6 +173,24 @@ impl ServerView {
         .await
         .unwrap_or_default()
     }
+}
+
+/// Estimates the memory of the list of all containers and sites.
+fn list_memory(listing: &TableRecordListing) -> usize {
+    let is_listed = |(kind, _): (&SourceKind, _)| kind.is_workload || *kind.group == PROXY_PATH;
+    let listed: Vec<_> = listing
+        .sources()
+        .map(|source| source.map(describe).is_some_and(is_listed))
+        .collect();
+    let mut bytes = SOURCE_BYTES * listed.iter().filter(|is_listed| **is_listed).count();
+    listing.for_each(|_, rows| {
+        bytes += ROW_BYTES
+            * rows
+                .values()
+                .filter(|(source, _)| listed.get(*source) == Some(&true))
+                .count();
+    });
+    bytes
 }
 
 /// Returns `own_host`, or the address of an engine that is on another host.

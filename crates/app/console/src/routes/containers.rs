@@ -76,7 +76,14 @@ async fn list(console: &Console, request: &AdminRequest) -> Result<ContainerList
         .view
         .ensure_room_for_containers()
         .await
-        .map_err(|error| failure(503, error))?;
+        .map_err(|error| {
+            let detail = format!(
+                "there is not enough memory for the list of containers: raise the memory limit of {} MiB, \
+                 or search with portolan records",
+                error.limit_mib
+            );
+            failure(503, detail)
+        })?;
     Ok(console.members.containers(&search, is_authorized).await)
 }
 
