@@ -61,6 +61,9 @@ pub(crate) const CATALOG_NAME: &str = "services.json";
 /// The interval at which the problems are checked, which also depend on the time and on the catalog.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
+/// The time after which regular expressions that did not fit into the memory are tried again.
+const REFUSAL_RETRY_DELAY: Duration = Duration::from_secs(10);
+
 /// The difference between the two clocks at which the schedules are computed again.
 const MAX_CLOCK_DRIFT: Duration = Duration::from_secs(1);
 
@@ -151,7 +154,13 @@ impl IndexStore {
                 let ends = [index.household.next_end(), index.rules_change];
                 let is_old = index.is_timed && index.built.instant + MAX_AGE <= now();
                 let is_in_doubt = index.built.time.remembered.is_some();
-                (ends.into_iter().flatten().min(), is_old || is_in_doubt)
+                // The index that this one has replaced may have left room.
+                let may_fit = index.rules.refused.is_some()
+                    && index.built.instant + REFUSAL_RETRY_DELAY <= now();
+                (
+                    ends.into_iter().flatten().min(),
+                    is_old || is_in_doubt || may_fit,
+                )
             };
             is_outdated = tokio::select! {
                 Ok(()) = changes.changed() => true,
