@@ -31,6 +31,44 @@ fn containers_that_do_not_fit_leave_the_others_their_names() -> anyhow::Result<(
 
 #[test]
 #[ignore = "needs cgroups, idle-cores"]
+fn a_reload_without_room_for_a_second_watcher_leaves_the_containers_their_names()
+-> anyhow::Result<()> {
+    let mut site = start()?;
+    let mut input = inputs::containers(4_000)?;
+    site.load(&input)?;
+    input.directives = input
+        .directives
+        .replace("fallthrough", "ttl 30;fallthrough");
+    site.ensure_reload_refused(&input.directives, "without a restart")?;
+    site.server
+        .ports
+        .await_address("h1.example.org", [192, 0, 2, 10])
+}
+
+#[test]
+#[ignore = "needs cgroups, idle-cores"]
+fn containers_are_charged_for_their_names_and_not_for_other_words() -> anyhow::Result<()> {
+    let mut site = start()?;
+    let networks: Vec<_> = (0..200).map(|number| address(number).to_string()).collect();
+    let with_text = inputs::labeled_containers(500, |_| vec![("allowed", networks.join(","))])?;
+    ensure!(site.load(&with_text)? == Outcome::Served);
+
+    let mut site = start()?;
+    let names = |container| {
+        (0..100)
+            .map(|number| format!("n{number}.c{container}.example.org"))
+            .collect::<Vec<_>>()
+    };
+    let with_names = inputs::labeled_containers(600, |container| {
+        vec![("coredns.host.name", names(container).join(","))]
+    })?;
+    ensure!(site.load(&with_names)? == Outcome::Refused);
+    ensure!(http::get(site.server.ports.health, "/containers")?.0 == 503);
+    site.ensure_answers()
+}
+
+#[test]
+#[ignore = "needs cgroups, idle-cores"]
 fn the_names_of_a_member_that_do_not_fit_are_refused() -> anyhow::Result<()> {
     let mut site = start()?;
     let input = inputs::member_containers(10_000)?;
@@ -165,7 +203,9 @@ fn expressions_that_do_not_fit_are_refused_or_reported() -> anyhow::Result<()> {
     ensure!(site.load(&inputs::large_expressions(600))? == Outcome::Served);
     site.restart(LOW_LIMIT)?;
     await_raised(&site.server, "rules_too_large", "have no effect")?;
-    site.ensure_answers()
+    site.ensure_answers()?;
+    site.load(&inputs::large_expressions(20))?;
+    await_cleared(&site.server, "rules_too_large")
 }
 
 #[test]

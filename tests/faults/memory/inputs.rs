@@ -145,6 +145,14 @@ pub(super) fn dynamic_zone(count: u32) -> Input {
 
 /// Running containers of Compose projects, each with a name in a label and three from patterns.
 pub(super) fn containers(count: u32) -> anyhow::Result<Input> {
+    labeled_containers(count, |_| Vec::new())
+}
+
+/// Like [`containers`], with further labels for each number.
+pub(super) fn labeled_containers(
+    count: u32,
+    labels: impl Fn(u32) -> Vec<(&'static str, String)>,
+) -> anyhow::Result<Input> {
     let engine = FakeEngine::in_temp_dir()?;
     let id = |number: u32| format!("{:012x}{:052x}", number, 0);
     for number in 1..=count {
@@ -152,6 +160,9 @@ pub(super) fn containers(count: u32) -> anyhow::Result<Input> {
             .with("com.docker.compose.project", &format!("p{}", number / 5))
             .with("com.docker.compose.service", &format!("s{}", number % 5))
             .in_network("bridge", &address(number).to_string());
+        for (key, value) in labels(number) {
+            container = container.with(key, &value);
+        }
         container.name = format!("c{number}");
         engine.control().put(container);
     }

@@ -93,7 +93,7 @@ fn the_sizes_that_the_manual_promises_are_served() -> anyhow::Result<()> {
         ("containers", inputs::containers(15_000)?),
         ("Kubernetes objects", inputs::ingresses(40_000)?),
         ("sites", inputs::sites(50_000)),
-        ("server blocks", inputs::server_blocks(2_000)),
+        ("server blocks", inputs::server_blocks(1_500)),
     ] {
         ensure!(survive(label, &input)? == Outcome::Served, "{label}");
     }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use anyhow::Context as _;
 use portolan_docker as docker;
 use portolan_host_network::HostAddressReporter;
 use portolan_proto::Name;
@@ -23,7 +24,7 @@ pub(crate) async fn start(
     config: docker::DockerConfig,
     metrics: &docker::DockerMetrics,
     context: &SourceContext<'_>,
-) -> StartedEngine {
+) -> anyhow::Result<StartedEngine> {
     let tasks = &context.tasks;
     let report = HostAddressReporter::new(config.host_users.subscribe());
     let previous = match context
@@ -33,6 +34,11 @@ pub(crate) async fn start(
         Some(previous) => previous.snapshot().await,
         None => None,
     };
+    if let Some(previous) = &previous {
+        previous
+            .spend_on_successor()
+            .context("cannot apply the change of docker-cluster without a restart")?;
+    }
     let batches = context.batches();
     let engine = docker::DockerHandle::spawn(config, previous, batches, metrics.clone(), tasks);
 
@@ -58,10 +64,10 @@ pub(crate) async fn start(
         zones: vec![Name::root()],
         state: engine.ready.clone(),
     };
-    StartedEngine {
+    Ok(StartedEngine {
         load,
         handle: ContainerEngineHandle::new(engine, tasks),
-    }
+    })
 }
 
 impl StartedEngine {

@@ -55,7 +55,7 @@ impl EngineStarter<'_> {
             let host_names = (index == 0)
                 .then(|| HostNames::new(set.settings, &node, self.context.name_servers));
             let host = self.follow_host(&set, host_names).await;
-            engines.extend(self.start_set(set, &host).await);
+            engines.extend(self.start_set(set, &host).await?);
         }
 
         let is_restored = self.name_store(&engines).spawn(&self.context.tasks);
@@ -112,7 +112,11 @@ impl EngineStarter<'_> {
     }
 
     /// Starts a watcher for each engine of a set.
-    async fn start_set(&self, set: EngineSet<'_>, host: &FollowedHost) -> Vec<StartedEngine> {
+    async fn start_set(
+        &self,
+        set: EngineSet<'_>,
+        host: &FollowedHost,
+    ) -> anyhow::Result<Vec<StartedEngine>> {
         let context = self.context;
         let services = context.services;
         let settings = set.settings;
@@ -135,9 +139,9 @@ impl EngineStarter<'_> {
                 desires_all_names: context.desires_all_names,
                 ..DockerConfig::new(context.layer(), name, endpoint, Vec::new())
             };
-            engines.push(engine::start(config, self.metrics, context).await);
+            engines.push(engine::start(config, self.metrics, context).await?);
         }
-        engines
+        Ok(engines)
     }
 
     /// Returns the settings for generating names from the patterns of `settings`, if it has any.

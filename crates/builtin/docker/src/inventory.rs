@@ -442,7 +442,7 @@ impl ContainerInventory {
         self.index.replace(before, next);
         self.by_name.replace(before, next);
         self.by_network.replace(before, next);
-        self.totals.replace(before, next, &self.config);
+        self.totals.replace(before, next);
     }
 
     fn judge_where(

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use portolan_clients::ContainerNames;
 use portolan_host_network::host_addresses;
+use portolan_memory::{GrowthBudget, NotEnoughMemory};
 use portolan_table::{RecordRow, RecordSource};
 
 use crate::config::DockerConfig;
@@ -76,6 +77,15 @@ impl EngineSnapshot {
     /// Returns whether the snapshot shows the engine's present state.
     pub fn is_current(&self) -> bool {
         self.is_listed && !self.is_away
+    }
+
+    /// Counts the memory that a second watcher needs for these containers, as after a reload.
+    ///
+    /// # Errors
+    ///
+    /// Fails if it does not fit beside this one.
+    pub fn spend_on_successor(&self) -> Result<(), NotEnoughMemory> {
+        GrowthBudget::default().spend(self.verdicts.iter().map(|verdict| verdict.memory()).sum())
     }
 
     /// Iterates over the addresses of the running containers, each with the container's name.

@@ -8,7 +8,10 @@ use portolan_memory::{GrowthBudget, NotEnoughMemory};
 use super::ContainerInventory;
 use crate::config::DockerConfig;
 use crate::facts::event::{ContainerEvent, ContainerEventAction};
-use crate::facts::{ContainerFacts, ContainerId, Labels};
+use crate::facts::{ContainerFacts, ContainerId, ContainerNamingInputs, Labels};
+use crate::naming::screening;
+use crate::verdict::Verdict;
+use crate::verdict::hold::Hold;
 
 /// The first container that was left out, and the reason.
 #[derive(Clone, Debug)]
@@ -18,30 +21,30 @@ pub(crate) struct MemoryRefusal {
 }
 
 /// The filter for one list of running containers, which it reads piece by piece.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct ListAdmission {
     known: HashSet<ContainerId>,
     step: AdmissionStep,
 }
 
 /// The containers that one event or one list adds.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct AdmissionStep {
+    config: Arc<DockerConfig>,
     budget: GrowthBudget,
-    pattern_count: usize,
     /// The number of containers so far, with those of earlier steps.
     count: usize,
     refusal: Option<MemoryRefusal>,
 }
 
 /// The most memory that a container takes without its labels and names.
-const CONTAINER_BYTES: usize = 2_800;
+const CONTAINER_BYTES: usize = 3_000;
 
 /// The memory of a label without its text.
 const LABEL_BYTES: usize = 128;
 
 /// The most memory that a name takes, with its rows in the record table.
-const NAME_BYTES: usize = 500;
+const NAME_BYTES: usize = 650;
 
 /// The memory that a container takes while the names are written to the state directory, and the number
 /// of usual containers that fill that file.
@@ -51,7 +54,7 @@ const STORED_CONTAINERS: usize = 4_096;
 impl ListAdmission {
     /// Returns whether to keep an entry of the list.
     pub(crate) fn admits(&mut self, facts: &ContainerFacts) -> bool {
-        self.known.contains(&facts.id) || self.step.admits(&facts.name, facts.labels.as_deref())
+        self.known.contains(&facts.id) || self.step.admits_listed(facts)
     }
 
     pub(crate) fn into_refusal(self) -> Option<MemoryRefusal> {
@@ -60,7 +63,14 @@ impl ListAdmission {
 }
 
 impl AdmissionStep {
-    fn admits(&mut self, name: &str, labels: Option<&Labels>) -> bool {
+    fn admits_listed(&mut self, facts: &ContainerFacts) -> bool {
+        facts
+            .naming_inputs()
+            .is_none_or(|inputs| self.admits(inputs))
+    }
+
+    fn admits(&mut self, inputs: ContainerNamingInputs<'_>) -> bool {
+        let name_count = screening::read(inputs, &self.config).names.len();
         let of_store = if self.count < STORED_CONTAINERS {
             STORED_BYTES
         } else {
@@ -68,13 +78,13 @@ impl AdmissionStep {
         };
         let Err(error) = self
             .budget
-            .spend(estimate(labels, self.pattern_count) + of_store)
+            .spend(estimate(Some(inputs.labels), name_count) + of_store)
         else {
             self.count += 1;
             return true;
         };
         self.refusal.get_or_insert_with(|| MemoryRefusal {
-            name: name.into(),
+            name: inputs.name.into(),
             error,
         });
         false
@@ -84,13 +94,13 @@ impl AdmissionStep {
 impl ContainerInventory {
     /// Returns the filter for a list of running containers that is about to be requested.
     pub(crate) fn list_admission(&self) -> ListAdmission {
+        // A reload has made sure of the room for the containers that it has inherited.
+        let is_known = |verdict: &Verdict| {
+            verdict.facts.is_some()
+                || verdict.is_inherited() && !verdict.hold().is_some_and(Hold::is_stored)
+        };
         ListAdmission {
-            known: self
-                .verdicts
-                .values()
-                .filter(|verdict| verdict.facts.is_some())
-                .map(|verdict| Arc::clone(&verdict.id))
-                .collect(),
+            known: self.ids_where(is_known).into_iter().collect(),
             step: self.admission_step(),
         }
     }
@@ -111,8 +121,12 @@ impl ContainerInventory {
             _ => return true,
         }
         let mut step = self.admission_step();
-        let name = event.name.as_deref().unwrap_or(&event.id);
-        let is_admitted = step.admits(name, Some(&event.labels));
+        let is_admitted = step.admits(ContainerNamingInputs {
+            labels: &event.labels,
+            name: event.name.as_deref().unwrap_or(&event.id),
+            image: "",
+            details: None,
+        });
         self.refused_running = self.refused_running.take().or(step.refusal);
         is_admitted
     }
@@ -127,7 +141,7 @@ impl ContainerInventory {
                 // The list of running containers decides on these.
                 self.refused_running.is_none()
             } else if self.config.settings.keeps_stopped {
-                step.admits(&facts.name, facts.labels.as_deref())
+                step.admits_listed(facts)
             } else {
                 // Only a few containers without names are kept.
                 true
@@ -138,40 +152,33 @@ impl ContainerInventory {
 
     fn admission_step(&self) -> AdmissionStep {
         AdmissionStep {
+            config: Arc::clone(&self.config),
             budget: GrowthBudget::new(self.totals.bytes),
-            pattern_count: pattern_count(&self.config),
             count: self.verdicts.len(),
             refusal: None,
         }
     }
 }
 
-/// Estimates the memory of a container that has these labels, and a name from each pattern.
-pub(super) fn estimate(labels: Option<&Labels>, pattern_count: usize) -> usize {
+impl Verdict {
+    /// Estimates the most memory that a container takes, or returns zero if the engine knows none.
+    pub(crate) fn memory(&self) -> usize {
+        let name_count = self
+            .records
+            .as_ref()
+            .map_or(0, |records| records.names().len());
+        self.facts
+            .as_ref()
+            .map_or(0, |facts| estimate(facts.labels.as_deref(), name_count))
+    }
+}
+
+fn estimate(labels: Option<&Labels>, name_count: usize) -> usize {
     let of_labels: usize = labels
         .into_iter()
         .flatten()
-        .map(|(key, value)| {
-            LABEL_BYTES + key.len() + value.len() + NAME_BYTES * count_names(key, value)
-        })
+        // A list has the text once more.
+        .map(|(key, value)| LABEL_BYTES + 2 * (key.len() + value.len()))
         .sum();
-    CONTAINER_BYTES + NAME_BYTES * pattern_count + of_labels
-}
-
-pub(super) fn pattern_count(config: &DockerConfig) -> usize {
-    config
-        .derived
-        .as_ref()
-        .map_or(0, |derived| derived.patterns.len())
-}
-
-/// Counts the words of a label that may be names. Compose and the builders of images set many labels that have none.
-fn count_names(key: &str, value: &str) -> usize {
-    if key.starts_with("com.docker.") || key.starts_with("org.") {
-        return 0;
-    }
-    value
-        .split([',', ' ', '\n', '|'])
-        .filter(|word| word.contains('.'))
-        .count()
+    CONTAINER_BYTES + NAME_BYTES * name_count + of_labels
 }

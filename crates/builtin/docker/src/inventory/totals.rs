@@ -1,7 +1,5 @@
 //! Sums up the verdicts for the gauges and the log.
 
-use super::admission::{estimate, pattern_count};
-use crate::config::DockerConfig;
 use crate::facts::WorkloadKind;
 use crate::verdict::Verdict;
 
@@ -22,9 +20,9 @@ pub(crate) struct InventoryTotals {
 
 impl InventoryTotals {
     /// Takes the share of the verdict `before` out of the sums, and adds that of the `next`.
-    pub(super) fn replace(&mut self, before: &Verdict, next: &Verdict, config: &DockerConfig) {
-        let before = Self::of(before, config);
-        let next = Self::of(next, config);
+    pub(super) fn replace(&mut self, before: &Verdict, next: &Verdict) {
+        let before = Self::of(before);
+        let next = Self::of(next);
         self.containers = self.containers + next.containers - before.containers;
         self.names = self.names + next.names - before.names;
         self.mislabeled = self.mislabeled + next.mislabeled - before.mislabeled;
@@ -33,7 +31,7 @@ impl InventoryTotals {
     }
 
     /// Returns the share of one verdict in the sums.
-    fn of(verdict: &Verdict, config: &DockerConfig) -> Self {
+    fn of(verdict: &Verdict) -> Self {
         let is_running = verdict
             .facts
             .as_ref()
@@ -44,9 +42,7 @@ impl InventoryTotals {
             .is_some_and(|diagnostics| diagnostics.ignored.count > 0);
         let mut share = Self {
             mislabeled: usize::from(is_running && has_invalid_labels),
-            bytes: verdict.facts.as_ref().map_or(0, |facts| {
-                estimate(facts.labels.as_deref(), pattern_count(config))
-            }),
+            bytes: verdict.memory(),
             ..Self::default()
         };
 

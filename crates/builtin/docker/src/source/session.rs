@@ -54,6 +54,9 @@ const MAX_UNANNOUNCED_CHANGES: u32 = 2;
 /// Delay before a failed or unusable list is fetched again.
 const LIST_RETRY_DELAY: Duration = Duration::from_secs(1);
 
+/// The delay before containers that did not fit are tried again, once there may be room.
+const ADMISSION_RETRY_DELAY: Duration = Duration::from_secs(5);
+
 impl EngineWatcher {
     /// Tracks the engine's containers over one connection until it is lost. Stops watching the
     /// socket file once a container list has arrived.
@@ -214,6 +217,9 @@ impl EngineWatcher {
         {
             requests.lists.schedule_soon(now());
         }
+        if action == ContainerEventAction::Destroy {
+            self.retry_refused(&mut requests.lists);
+        }
         requests.services.handle_event(&event, now());
 
         let actions = self.inventory.handle_event(event, now());
@@ -222,6 +228,13 @@ impl EngineWatcher {
             self.sink.count_event(action);
         }
         Ok(())
+    }
+
+    /// Brings the next list forward if containers were left out for lack of memory.
+    fn retry_refused(&self, lists: &mut ContainerListScheduler) {
+        if self.inventory.refused_running.is_some() {
+            lists.due = lists.due.min(now() + ADMISSION_RETRY_DELAY);
+        }
     }
 
     /// Returns whether an event can add or remove a name. The metrics count only those.
@@ -308,9 +321,14 @@ impl EngineWatcher {
         }
 
         self.on_lan_networks(list.lan_networks);
+        let count_before = self.inventory.totals.containers;
         let earlier_refusal = std::mem::replace(&mut self.inventory.refused_running, list.refusal);
         let mut actions = self.inventory.handle_list(list.containers, now());
         actions.has_changed = true;
+        // The memory may have been short only for a moment, as while the stored names are restored.
+        if self.inventory.totals.containers > count_before {
+            self.retry_refused(&mut requests.lists);
+        }
         // The event of a container that did not fit was left out, and is not missing.
         if self.sync.is_connection_synced() && actions.has_missed_start && earlier_refusal.is_none()
         {
