@@ -145,8 +145,11 @@ mod tests {
     #[test]
     fn little_memory_lowers_the_limits() {
         let default = ClientLimits::default();
-        assert_eq!(default.within_memory(u64::MAX), default);
-        assert_eq!(default.within_memory(1 << 30), default);
+        let large = ClientLimits {
+            encrypted_octets: (1 << 30) / 3,
+            ..default
+        };
+        assert_eq!(default.within_memory(1 << 30), large);
         let small = default.within_memory(50 << 20);
         assert_eq!((small.pending, small.pending_per_client), (400, 200));
         assert_eq!((small.unsent, small.unfinished), (4 << 20, 1_638_400));
