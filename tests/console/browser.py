@@ -17,9 +17,13 @@ browser.py queries URL TOKEN  searches the query log and presses its buttons wit
 The variable CHROMIUM gives the path of the browser.
 """
 
+import ctypes
+import errno
 import json
 import os
 import re
+import socket
+import struct
 import sys
 from contextlib import contextmanager
 
@@ -347,8 +351,25 @@ def check_queries_layout(browser, base, cookies):
     return faults
 
 
+def hide_network_changes():
+    """Denies netlink sockets to this process and its children.
+
+    Chromium aborts its requests with ERR_NETWORK_CHANGED when the host gains or loses an address, and other tests start
+    containers at the same time. It has no option against that.
+    """
+    allow, fail_with, equals = 0x7FFF0000, 0x00050000, 4  # From seccomp.h.
+    seccomp = ctypes.CDLL("libseccomp.so.2")
+    seccomp.seccomp_init.restype = ctypes.c_void_p
+    rules = ctypes.c_void_p(seccomp.seccomp_init(allow))
+    call = seccomp.seccomp_syscall_resolve_name(b"socket")
+    is_netlink = struct.pack("IIQQ", 0, equals, socket.AF_NETLINK, 0)
+    assert seccomp.seccomp_rule_add_array(rules, fail_with | errno.EAFNOSUPPORT, call, 1, is_netlink) == 0
+    assert seccomp.seccomp_load(rules) == 0
+
+
 @contextmanager
 def chromium(*arguments):
+    hide_network_changes()
     with sync_playwright() as playwright:
         browser = playwright.chromium.launch(executable_path=os.environ["CHROMIUM"], args=["--no-sandbox", *arguments])
         yield browser
