@@ -154,12 +154,9 @@ impl IndexStore {
                 let ends = [index.household.next_end(), index.rules_change];
                 let is_old = index.is_timed && index.built.instant + MAX_AGE <= now();
                 let is_in_doubt = index.built.time.remembered.is_some();
-                // The index that this one has replaced may have left room.
-                let may_fit = index.rules.refused.is_some()
-                    && index.built.instant + REFUSAL_RETRY_DELAY <= now();
                 (
                     ends.into_iter().flatten().min(),
-                    is_old || is_in_doubt || may_fit,
+                    is_old || is_in_doubt || is_retry_due(&index),
                 )
             };
             is_outdated = tokio::select! {
@@ -252,6 +249,7 @@ impl IndexStore {
                 .rules_change
                 .is_none_or(|change| now.instant < change)
             && age < MAX_AGE
+            && !is_retry_due(&previous)
             && (previous.built.time.clock + age).abs_diff(now.time.clock) < MAX_CLOCK_DRIFT
             && previous.built.time.remembered.is_some() == now.time.remembered.is_some();
         if is_current {
@@ -291,6 +289,11 @@ impl IndexStore {
             .set_restricted(restricted_clients(&index.household));
         self.current.store(index);
     }
+}
+
+/// Returns whether it is time to try the refused expressions again. The previous index may have left room.
+fn is_retry_due(index: &HouseholdIndex) -> bool {
+    index.rules.refused.is_some() && index.built.instant + REFUSAL_RETRY_DELAY <= now()
 }
 
 impl IndexInputs {
