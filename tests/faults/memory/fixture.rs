@@ -196,6 +196,8 @@ impl LimitedServer {
             pause(Duration::from_secs(3));
             let used = process.processor_time()?.saturating_sub(before);
             ensure!(used < Duration::from_millis(600), "the server stays busy");
+            // On a busy machine, a thread of low priority has work but gets little time.
+            ensure!(!process.is_runnable()?, "the server waits for a processor");
             Ok(())
         })
     }

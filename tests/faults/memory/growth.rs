@@ -33,16 +33,17 @@ fn containers_that_do_not_fit_leave_the_others_their_names() -> anyhow::Result<(
 #[ignore = "needs cgroups, idle-cores"]
 fn a_reload_without_room_for_a_second_watcher_leaves_the_containers_their_names()
 -> anyhow::Result<()> {
-    let mut site = start()?;
-    let mut input = inputs::containers(4_000)?;
-    site.load(&input)?;
+    // Under the low limit, so few containers are admitted that they fit twice.
+    let mut site = LimitedServer::start("", &[])?;
+    let mut input = inputs::containers(20_000)?;
+    ensure!(site.load(&input)? == Outcome::Refused);
     input.directives = input
         .directives
         .replace("fallthrough", "ttl 30;fallthrough");
     site.ensure_reload_refused(&input.directives, "without a restart")?;
     site.server
         .ports
-        .await_address("h1.example.org", [192, 0, 2, 10])
+        .await_address("h10000.example.org", [192, 0, 2, 10])
 }
 
 #[test]

@@ -298,12 +298,27 @@ impl TestProcess {
         self.scheduler_total(2)
     }
 
+    /// Returns whether a thread of the process runs, or waits for a processor.
+    ///
+    /// # Errors
+    ///
+    /// If the process is gone.
+    pub fn is_runnable(&self) -> anyhow::Result<bool> {
+        let statuses = self.read_for_each_thread("status")?;
+        Ok(statuses.iter().any(|text| text.contains("State:\tR")))
+    }
+
+    /// Returns the file `name` of each thread. That of a thread that has just exited is empty.
+    fn read_for_each_thread(&self, name: &str) -> anyhow::Result<Vec<String>> {
+        fs::read_dir(format!("/proc/{}/task", self.pid()))?
+            .map(|thread| Ok(fs::read_to_string(thread?.path().join(name)).unwrap_or_default()))
+            .collect()
+    }
+
     /// Adds up one column of the threads' `schedstat` files.
     fn scheduler_total(&self, column: usize) -> anyhow::Result<u64> {
         let mut total = 0;
-        for thread in fs::read_dir(format!("/proc/{}/task", self.pid()))? {
-            // The thread may be gone by now.
-            let text = fs::read_to_string(thread?.path().join("schedstat")).unwrap_or_default();
+        for text in self.read_for_each_thread("schedstat")? {
             let value = text.split_whitespace().nth(column).unwrap_or("0");
             total += value.parse::<u64>().context("schedstat is no number")?;
         }
