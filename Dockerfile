@@ -13,7 +13,7 @@ ARG CERTIFICATES_IMAGE=docker.io/library/alpine:3.22
 # This image needs Cargo, cc, and a static musl or glibc 2.36 or later. With the default,
 # the binary is linked statically with glibc, whereas that of a release has musl.
 # Rust's Alpine images do not exist for 32-bit Arm.
-ARG RUST_IMAGE=docker.io/library/rust:1.95-slim-bookworm
+ARG RUST_IMAGE=docker.io/library/rust:1.100-slim-bookworm
 
 FROM ${CERTIFICATES_IMAGE} AS certificates
 

@@ -7,8 +7,6 @@
 //! One test checks the limits of the real binary, by default in one cycle. The other looks for leaks
 //! in the live heap. `just soak` runs both for an hour.
 
-#![expect(clippy::print_stdout, reason = "figures are for people")]
-
 mod bursts;
 mod clients;
 mod events;

@@ -57,7 +57,8 @@ pub(crate) fn run_load(
     roots.add(CertificateDer::from_pem_slice(
         IDENTITY.certificate.as_bytes(),
     )?)?;
-    let mut config = ClientConfig::builder()
+    let mut config = ClientConfig::builder_with_provider(portolan_testkit::tls::crypto_provider())
+        .with_safe_default_protocol_versions()?
         .with_root_certificates(roots)
         .with_no_client_auth();
     config

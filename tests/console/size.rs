@@ -34,7 +34,6 @@ fn start(names: u32) -> anyhow::Result<TestServer> {
 }
 
 /// Fetches a page ten times and returns its size and the fastest response time.
-#[expect(clippy::print_stderr, reason = "figures are for people")]
 fn measure(server: &TestServer, path: &str) -> anyhow::Result<(usize, Duration)> {
     let mut size = 0;
     let mut best = Duration::MAX;

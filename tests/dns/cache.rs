@@ -189,7 +189,7 @@ fn aa_follows_the_upstream_and_ad_is_set_only_on_request() -> anyhow::Result<()>
             for (query, wants) in [
                 (query.clone(), false),
                 (query.clone().authentic_data(true), true),
-                (query.clone().dnssec_ok(true), true),
+                (query.dnssec_ok(true), true),
             ] {
                 let flags = server.udp().send_query(&query)?.metadata;
                 assert_eq!(flags.authoritative, name == "aa.test");

@@ -140,7 +140,7 @@ fn keepalive_is_answered_only_over_tcp() -> anyhow::Result<()> {
             "{name}"
         );
         assert_eq!(
-            idle(&server.tcp().send_query(&query.clone().edns(1232))?),
+            idle(&server.tcp().send_query(&query.edns(1232))?),
             None,
             "{name}"
         );

@@ -221,7 +221,6 @@ fn expect_one_address(answer: &LoadResponse) -> Result<(), String> {
 }
 
 /// Prints the loss and latency statistics of a load.
-#[expect(clippy::print_stderr, reason = "the figures are what the test is for")]
 pub(super) fn print_report(what: &str, report: &LoadReport) {
     let over = |milliseconds: u128| {
         report

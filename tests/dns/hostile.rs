@@ -253,7 +253,6 @@ fn looped_alias(query: &ReceivedQuery) -> Vec<u8> {
 }
 
 /// Prints the median of `times`, and checks it against the figure for an idle machine.
-#[expect(clippy::print_stderr, reason = "figures for whoever runs the test")]
 fn assert_median(what: &str, mut times: Vec<Duration>, promised: Duration) {
     times.sort_unstable();
     let median = times[times.len() / 2];

@@ -247,7 +247,7 @@ fn ad_bit_of_a_validating_upstream_is_relayed() -> anyhow::Result<()> {
         for (query, vouched) in [
             (query.clone(), false),
             (query.clone().authentic_data(true), true),
-            (query.clone().dnssec_ok(true), true),
+            (query.dnssec_ok(true), true),
             (
                 Query::new("www.ilude.com", RecordType::A).dnssec_ok(true),
                 false,

@@ -39,7 +39,7 @@ fn a_datagram_holds_whole_records_up_to_its_limit() -> anyhow::Result<()> {
             (plain.clone().edns(1000), 1000, 11),
             (plain.clone().edns(1232), 1232, 11),
             (plain.clone().edns(4096), 1232, 11),
-            (plain.clone().edns(65_535), 1232, 11),
+            (plain.edns(65_535), 1232, 11),
         ] {
             let (length, response) = exchange(&server, &query)?;
             assert!(response.metadata.truncation, "{qtype} {limit}");

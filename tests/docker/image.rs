@@ -362,7 +362,6 @@ fn machines(count: usize) -> anyhow::Result<(SimulatedLan, BuiltImage)> {
 }
 
 /// Prints measurements, which are visible with `--no-capture`.
-#[expect(clippy::print_stderr, reason = "figures for whoever runs the test")]
 fn report(measurements: &str) {
     eprintln!("{measurements}");
 }

@@ -107,7 +107,6 @@ fn the_own_address_is_followed_at_once_timing() -> anyhow::Result<()> {
 
 /// Starts and stops containers, and measures the time until each name resolves and until it is
 /// denied.
-#[expect(clippy::print_stderr, reason = "figures are for people")]
 fn answers_at_once(corefile: &str) -> anyhow::Result<()> {
     let engine = DockerEngine::connect()?;
     let server = start_server(corefile)?;

@@ -68,7 +68,6 @@ fn no_serial_has_two_contents_with_etcd() -> anyhow::Result<()> {
     run_seeds(true)
 }
 
-#[expect(clippy::print_stderr, reason = "a long run shows its progress")]
 fn run_seeds(uses_etcd: bool) -> anyhow::Result<()> {
     let variable = |name| std::env::var(name).ok().and_then(|it| it.parse().ok());
     let start = clock();

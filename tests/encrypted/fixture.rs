@@ -157,9 +157,11 @@ impl EncryptedFixture {
         roots.add(CertificateDer::from_pem_slice(
             self.authority.pem().as_bytes(),
         )?)?;
-        let mut config = ClientConfig::builder()
-            .with_root_certificates(roots)
-            .with_no_client_auth();
+        let mut config =
+            ClientConfig::builder_with_provider(portolan_testkit::tls::crypto_provider())
+                .with_safe_default_protocol_versions()?
+                .with_root_certificates(roots)
+                .with_no_client_auth();
         config.alpn_protocols.extend(protocol.map(Vec::from));
         config.enable_early_data = true;
         Ok(Arc::new(config))

@@ -165,7 +165,6 @@ pub(super) fn binary() -> &'static Path {
 }
 
 /// Prints a series of measured durations.
-#[expect(clippy::print_stderr, reason = "figures are for people")]
 pub(super) fn report(what: &str, series: &DurationSeries) {
     eprintln!("{what}: {series}");
 }

@@ -2,11 +2,6 @@
 //!
 //! `RESTART_ROUNDS` sets the number of rounds, and `RESTART_SEED` the seed.
 
-#![expect(
-    clippy::print_stdout,
-    reason = "a failure shows the steps that led to it"
-)]
-
 use std::collections::BTreeSet;
 use std::fs;
 use std::net::{SocketAddr, UdpSocket};

@@ -3,11 +3,6 @@
 //! The numbers of items are just below powers of two. The unused half of a vector that has doubled counts as
 //! allocated, but takes no memory.
 
-#![expect(
-    clippy::print_stdout,
-    reason = "the figures help to correct an estimate"
-)]
-
 use anyhow::ensure;
 
 use super::fixture::{LimitedServer, Outcome};

@@ -1,7 +1,5 @@
 //! Takes each limit of `docs/operate/limits.md` to its maximum, with the static binary under 128 MiB.
 
-#![expect(clippy::print_stdout, reason = "the figures are for the manual")]
-
 use std::io::Write as _;
 use std::net::{Ipv4Addr, UdpSocket};
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -239,7 +239,7 @@ impl Backup {
 
 /// Parses a time in the format of RFC 3339, with any offset from UTC.
 pub(crate) fn parse_time(text: &str) -> Option<SystemTime> {
-    text.parse::<jiff::Timestamp>().ok().map(SystemTime::from)
+    text.parse::<jiff::Timestamp>().ok()?.try_into().ok()
 }
 
 fn parse<T: DeserializeOwned>(file: &[u8]) -> Result<T, BackupError> {

@@ -58,7 +58,7 @@ impl ConfigHasher {
     /// input.
     fn words<'t>(&mut self, tokens: impl IntoIterator<Item = &'t Token>) {
         for token in tokens {
-            self.0.update([b'W']);
+            self.0.update(b"W");
             self.0.update(token.text.len().to_be_bytes());
             self.0.update(token.text.as_bytes());
         }

@@ -559,13 +559,13 @@ impl Supervisor {
                     // Names would never change again, so exit and let the service manager restart
                     // us.
                     tracing::error!("the record table is no longer kept, ending");
-                    self.stop(&mut signals).await;
+                    let _ = self.stop(&mut signals).await;
                     break ExitCode::FAILURE;
                 }
                 Event::MemberFailed => {
                     // Likewise, names would stop being exchanged with other hosts.
                     tracing::error!("the member of the cluster has broken down, ending");
-                    self.stop(&mut signals).await;
+                    let _ = self.stop(&mut signals).await;
                     break ExitCode::FAILURE;
                 }
             }

@@ -79,7 +79,7 @@ pub(crate) async fn announce(reporter: Arc<MemberReporter>) {
     let clients = &reporter.view.clients;
     let mut announced = None;
     let started = now();
-    for revision in 1.. {
+    for revision in 1..=u64::MAX {
         tick(CHECK_INTERVAL).await;
         let current = clients.is_maintained().then(|| {
             let arrivals = clients.arrivals();

@@ -71,7 +71,7 @@ impl ServerTls {
             // Clients send a key share for one of these in their first message; any other group
             // costs a round trip.
             kx_groups: vec![kx_group::X25519, kx_group::SECP256R1],
-            ..ring::default_provider()
+            ..portolan_client::crypto_provider()
         });
         let verifier = match clients {
             None => WebPkiClientVerifier::no_client_auth(),

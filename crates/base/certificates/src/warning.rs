@@ -5,7 +5,6 @@ use std::time::{Duration, SystemTime};
 use humantime::format_rfc3339_seconds;
 use portolan_client::system_authorities;
 use tokio_rustls::rustls::client::verify_server_cert_signed_by_trust_anchor;
-use tokio_rustls::rustls::crypto::ring;
 use tokio_rustls::rustls::pki_types::UnixTime;
 use tokio_rustls::rustls::server::ParsedCertificate;
 use tokio_rustls::rustls::{RootCertStore, SignatureAlgorithm};
@@ -106,7 +105,7 @@ fn is_trusted(
         .duration_since(SystemTime::UNIX_EPOCH)
         .unwrap_or_default();
     let now = UnixTime::since_unix_epoch(now);
-    let algorithms = ring::default_provider()
+    let algorithms = portolan_client::crypto_provider()
         .signature_verification_algorithms
         .all;
     ParsedCertificate::try_from(leaf).is_ok_and(|leaf| {

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use portolan_text::{DecodeError, to_utf8};
 use tokio_rustls::rustls;
-use tokio_rustls::rustls::crypto::ring;
+use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
 use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, pem};
 use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
@@ -231,11 +231,20 @@ pub fn system_authorities() -> Result<Option<RootCertStore>, CertificateError> {
     Ok(Some(authorities))
 }
 
+/// Returns the algorithms for TLS and QUIC, which are those of ring.
+#[expect(
+    deprecated,
+    reason = "we offer no post-quantum key exchange; see internals/decisions.md"
+)]
+pub fn crypto_provider() -> CryptoProvider {
+    ring::default_provider()
+}
+
 /// Starts a client configuration with ring and the default protocol versions.
 fn builder() -> ConfigBuilder<ClientConfig, WantsVerifier> {
     // Pass the provider explicitly: a process-wide default may not exist, and a library should not
     // set one.
-    ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
+    ClientConfig::builder_with_provider(Arc::new(crypto_provider()))
         .with_safe_default_protocol_versions()
         .expect("ring has cipher suites for the versions that are safe")
 }

@@ -28,7 +28,7 @@ pub use address::{ByteStream, HostPort, ServerEndpoint};
 pub use body::{BodyLineReader, read_body};
 pub use certificates::{
     CertificateError, CertificateKeyPaths, authorities, client_config, client_config_with,
-    parse_authorities, system_authorities,
+    crypto_provider, parse_authorities, system_authorities,
 };
 pub use get::{GetRequest, exchange};
 pub use http::{HttpClient, HttpError};

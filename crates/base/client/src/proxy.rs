@@ -72,7 +72,7 @@ impl HttpProxy {
         if is_exempt(server, &exceptions) {
             return Ok(None);
         }
-        // The matcher ignores a URL that it cannot parse, but the request must not go out directly.
+        // With an invalid URL, the request must not go out directly.
         Self::parse(&url)
             .map(Some)
             .ok_or(ProxyError::InvalidUrl(name))
@@ -86,7 +86,7 @@ impl HttpProxy {
         if credentials.contains(['/', '?', '#', '@']) {
             return None;
         }
-        let matcher = Matcher::builder().all(url).build();
+        let matcher = Matcher::builder().all(url).build_strict().ok()?;
         let proxy = matcher.intercept(&Uri::from_static("http://server"))?;
         let uri = Some(proxy.uri()).filter(|uri| uri.scheme_str() == Some("http"))?;
         Some(Self {
@@ -138,7 +138,7 @@ fn is_exempt(server: &HostPort, exceptions: &str) -> bool {
     // Go and many manuals write `*.lan` for `.lan`.
     let exceptions = exceptions.replace("*.", ".");
     let exceptions = format!("localhost,127.0.0.0/8,::1,{exceptions}");
-    let matcher = Matcher::builder().all("proxy").no(exceptions).build();
+    let matcher = Matcher::builder().all("proxy").no(exceptions).build_lossy();
     uri(server).is_some_and(|uri| matcher.intercept(&uri).is_none())
 }
 

@@ -176,9 +176,10 @@ fn call_collection(
         }
         ("dict", pairs) if pairs.len() % 2 == 0 => {
             budget.spend(pairs.len() * STEP_COST)?;
-            let pairs = pairs.chunks_exact(2);
+            let (pairs, _) = pairs.as_chunks();
             let entries: Option<BTreeMap<String, TemplateValue>> = pairs
-                .map(|pair| Some((pair.first()?.text()?.into_owned(), pair.last()?.clone())))
+                .iter()
+                .map(|[key, value]| Some((key.text()?.into_owned(), value.clone())))
                 .collect();
             entries.and_then(TemplateValue::map)
         }

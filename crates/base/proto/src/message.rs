@@ -73,7 +73,7 @@ pub struct Record<'a> {
 
 /// The record positions of a message. Most responses have so few records that no allocation is
 /// needed.
-type RecordSpans = SmallVec<[RecordSpan; 2]>;
+type RecordSpans = SmallVec<RecordSpan, 2>;
 
 /// The position of a record within a message.
 #[derive(Clone, Copy, Debug)]

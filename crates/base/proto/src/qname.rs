@@ -19,7 +19,7 @@ pub struct Qname {
 
 /// A name in presentation form, with a final dot. Only very long names need an allocation.
 #[derive(Clone, Debug)]
-pub struct NameText(SmallVec<[u8; INLINE_TEXT_LEN]>);
+pub struct NameText(SmallVec<u8, INLINE_TEXT_LEN>);
 
 impl Qname {
     /// Returns the name in lower-case wire form.
@@ -53,7 +53,7 @@ impl Qname {
     pub fn to_text(&self) -> NameText {
         // Without its first byte, the wire form is the text with a length in place of each dot.
         let (first, rest) = self.as_wire().split_first().unwrap_or((&0, &[]));
-        let mut text = NameText(SmallVec::from_slice(rest));
+        let mut text = NameText(SmallVec::from(rest));
         let mut at = usize::from(*first);
         let mut labels = 0;
         while let Some(octet) = text.0.get_mut(at) {

@@ -79,8 +79,8 @@ impl DecodedReply {
             | Flags::AUTHENTIC_DATA;
         let flags = Flags::RESPONSE | self.flags.0 & passed | self.rcode.0 & 0x0f;
         let numbers = [0, flags, 1, counts[0], counts[1], counts[2]];
-        for (octets, number) in wire.chunks_exact_mut(2).zip(numbers) {
-            octets.copy_from_slice(&number.to_be_bytes());
+        for (octets, number) in wire.as_chunks_mut().0.iter_mut().zip(numbers) {
+            *octets = number.to_be_bytes();
         }
         Message::parse(wire).ok()
     }

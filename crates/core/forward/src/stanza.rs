@@ -590,7 +590,7 @@ fn is_nodata(message: &Message) -> bool {
 fn collect_candidates(
     upstreams: &[Arc<Upstream>],
     question: &Question,
-) -> SmallVec<[UpstreamCandidate; 4]> {
+) -> SmallVec<UpstreamCandidate, 4> {
     let candidate = |upstream: &Arc<Upstream>| UpstreamCandidate {
         condition: upstream.condition(),
         round_trip: upstream

@@ -44,7 +44,7 @@ pub fn clock_time(zone: Option<&str>, now: SystemTime, remaining: Duration) -> S
     let suffix = if zone.is_some() { "" } else { " UTC" };
     format!(
         "{}{suffix}",
-        time.to_zoned(zone.unwrap_or(TimeZone::UTC))
+        time.to_zoned_datetime(zone.unwrap_or(TimeZone::UTC))
             .strftime(format)
     )
 }

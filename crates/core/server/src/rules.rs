@@ -29,7 +29,7 @@ struct ZoneRules {
 }
 
 /// The numbers of some rules, in ascending order.
-type RuleNumbers = SmallVec<[usize; 2]>;
+type RuleNumbers = SmallVec<usize, 2>;
 
 impl RuleIndex {
     /// Records that a rule applies to names within `zone`, for the clients in `networks` or for all

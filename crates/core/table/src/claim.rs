@@ -33,7 +33,7 @@ pub(crate) struct SourcedRecord<'a> {
 const FIRST_POINTER: u8 = 0x80;
 
 /// The records of one owner name, each with its source. There are usually few.
-pub(crate) type SourcedRecords<'a> = SmallVec<[SourcedRecord<'a>; 4]>;
+pub(crate) type SourcedRecords<'a> = SmallVec<SourcedRecord<'a>, 4>;
 
 /// The priority of a record. Of a name's records, only those with the best priority are served or
 /// published. The numbers are part of the cluster protocol.

@@ -54,7 +54,7 @@ fn write_placeholder(entries: &mut Vec<u8>, layer: TableLayerId, ttl: u32) {
 /// `None` if it is. `claims` must be sorted by value.
 pub(crate) fn hidden_reasons(
     claims: &[SourcedRecord<'_>],
-) -> SmallVec<[Option<HiddenRecordReason>; 4]> {
+) -> SmallVec<Option<HiddenRecordReason>, 4> {
     // A placeholder ranks below standby, so it is never among the candidates.
     let best = claims
         .iter()

@@ -16,7 +16,7 @@ use smallvec::SmallVec;
 pub(crate) struct NameSortKey(Arc<[u8]>);
 
 /// The octets of a sort key for a lookup. Only very long names need an allocation.
-pub(crate) type SortKeyBuffer = SmallVec<[u8; 128]>;
+pub(crate) type SortKeyBuffer = SmallVec<u8, 128>;
 
 impl NameSortKey {
     /// Encodes `name`, or returns `None` if it is not within `apex`.

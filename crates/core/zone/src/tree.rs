@@ -26,7 +26,7 @@ pub(crate) struct ZoneNode {
     pub(crate) key: NameSortKey,
     /// The RRsets, sorted by type; there is at least one. Signatures form their own RRset. Most
     /// names have a single RRset, which is stored inline.
-    pub(crate) sets: SmallVec<[Rrset; 1]>,
+    pub(crate) sets: SmallVec<Rrset, 1>,
 }
 
 /// An immutable B-tree of the names of a zone, in canonical order.

@@ -64,7 +64,7 @@ mod tests {
         let now: Timestamp = "2026-11-21T00:10:00Z".parse().unwrap();
         let text =
             "Set at 14:02 UTC on 2026-01-20, asked at 23:50 UTC, at 00:05 UTC, at 21:00, at é.";
-        let parts = split_times_at(text, now.into());
+        let parts = split_times_at(text, now.try_into().unwrap());
         assert_eq!(String::from_iter(parts.iter().map(|part| part.0)), text);
         let times = (parts.iter()).filter_map(|(text, time)| Some(format!("{text}={}", (*time)?)));
         let expected = [

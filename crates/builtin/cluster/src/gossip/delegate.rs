@@ -339,17 +339,15 @@ impl GossipDelegateCounters {
         let fits =
             |all: usize| Some(all.saturating_add(octets)).filter(|all| *all <= MAX_QUEUED_OCTETS);
         self.waiting
-            .fetch_update(Ordering::AcqRel, Ordering::Acquire, fits)
+            .try_update(Ordering::AcqRel, Ordering::Acquire, fits)
             .is_ok()
     }
 
     /// Releases queue space that `claim` reserved.
     pub(super) fn release(&self, octets: usize) {
-        let less = |all: usize| Some(all.saturating_sub(octets));
-        // The closure always returns `Some`, so this cannot fail.
-        let _ = self
-            .waiting
-            .fetch_update(Ordering::AcqRel, Ordering::Acquire, less);
+        let less = |all: usize| all.saturating_sub(octets);
+        self.waiting
+            .update(Ordering::AcqRel, Ordering::Acquire, less);
     }
 
     pub(super) fn add_to(&self, refusals: &mut DropCounts) {

@@ -213,7 +213,7 @@ impl GossipAdmissionGate {
         let is_reserved = counted <= MAX_MESSAGE
             && self
                 .announced
-                .fetch_update(Ordering::AcqRel, Ordering::Acquire, add_if_room)
+                .try_update(Ordering::AcqRel, Ordering::Acquire, add_if_room)
                 .is_ok();
         if !is_reserved {
             self.oversized.fetch_add(1, Ordering::Relaxed);

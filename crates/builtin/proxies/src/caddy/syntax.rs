@@ -189,6 +189,7 @@ impl<'t> Parser<'t> {
     }
 
     /// Takes the words of the current line, without spare capacity.
+    #[expect(clippy::drain_collect, reason = "the buffer serves the next line")]
     fn take_words(&mut self) -> Vec<Word<'t>> {
         self.words.drain(..).collect()
     }

@@ -40,11 +40,12 @@ fn address_hints(mut parameters: &[u8]) -> impl Iterator<Item = &[u8]> {
         let (&[k0, k1, l0, l1], rest) = parameters.split_first_chunk()?;
         let (value, following) = rest.split_at_checked(u16::from_be_bytes([l0, l1]).into())?;
         parameters = following;
-        Some(match u16::from_be_bytes([k0, k1]) {
-            IPV4_HINT => Some(value.chunks_exact(4)),
-            IPV6_HINT => Some(value.chunks_exact(16)),
+        let address_len = match u16::from_be_bytes([k0, k1]) {
+            IPV4_HINT => Some(4),
+            IPV6_HINT => Some(16),
             _ => None,
-        })
+        };
+        Some(address_len.map(|len| value.chunks_exact(len)))
     });
     hint_lists.flatten().flatten()
 }

@@ -89,7 +89,7 @@ impl HedgeBudget {
         };
         let _ = self
             .saved
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, changed);
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, changed);
     }
 }
 

@@ -51,7 +51,7 @@ pub(crate) struct UpstreamAttemptPlan {
 }
 
 /// A short list of upstream indexes.
-type UpstreamOrder = SmallVec<[usize; 4]>;
+type UpstreamOrder = SmallVec<usize, 4>;
 
 /// One attempt to send a query to an upstream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -15,7 +15,7 @@ pub(crate) struct StanzaTable {
     /// The stanzas, in the order in which they are tried.
     stanzas: Vec<Arc<ForwardStanza>>,
     /// For each zone, the positions of the stanzas that forward it, in ascending order.
-    positions: SuffixMap<SmallVec<[usize; 2]>>,
+    positions: SuffixMap<SmallVec<usize, 2>>,
     /// The zones that any of the stanzas withholds.
     pub(crate) withheld_zones: WithheldZones,
     /// The host names of the upstreams.

@@ -194,7 +194,7 @@ impl RateLimiter {
         let postpone = |next| (second >= next).then_some(second + REPORT_SECONDS);
         let next = &self.next_report;
         if next
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, postpone)
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, postpone)
             .is_err()
         {
             return;

@@ -48,11 +48,11 @@ pub(crate) fn write(
 }
 
 /// Encodes an A or AAAA record with the unspecified address, without its owner.
-fn null_address_record(rtype: Rtype, ttl: u32) -> SmallVec<[u8; 32]> {
+fn null_address_record(rtype: Rtype, ttl: u32) -> SmallVec<u8, 32> {
     let length: u8 = if rtype == Rtype::A { 4 } else { 16 };
     let [r0, r1] = rtype.0.to_be_bytes();
     let [t0, t1, t2, t3] = ttl.to_be_bytes();
-    let mut record = SmallVec::from_slice(&[r0, r1, 0, 1, t0, t1, t2, t3, 0, length]);
+    let mut record = SmallVec::from(&[r0, r1, 0, 1, t0, t1, t2, t3, 0, length]);
     record.resize(record.len() + usize::from(length), 0);
     record
 }

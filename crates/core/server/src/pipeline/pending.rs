@@ -23,7 +23,7 @@ use crate::{ResponseRewriter, RuntimeServerBlock, Transport};
 #[derive(Debug)]
 pub(crate) struct PendingQuery {
     block: Arc<RuntimeServerBlock>,
-    message: SmallVec<[u8; INLINE_MESSAGE_SIZE]>,
+    message: SmallVec<u8, INLINE_MESSAGE_SIZE>,
     /// The length of the question section, in octets.
     question_len: usize,
     reception: Reception,
@@ -96,7 +96,7 @@ impl PendingQuery {
     ) -> Self {
         Self {
             block,
-            message: SmallVec::from_slice(received.message),
+            message: SmallVec::from(received.message),
             question_len: query.question.len(),
             reception: Reception::of(received),
             upstream_alias: None,

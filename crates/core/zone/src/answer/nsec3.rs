@@ -17,7 +17,7 @@ use crate::nsec3::{Nsec3Chain, Nsec3Proof};
 use crate::tree::NameSearchResult;
 
 /// A name and its ancestors in wire form, indexed by their number of labels below the apex.
-type AncestorNames<'n> = SmallVec<[&'n [u8]; 8]>;
+type AncestorNames<'n> = SmallVec<&'n [u8], 8>;
 
 impl AnswerBuilder<'_> {
     /// Looks up a name that is not below a zone cut, and adds the NSEC3 records for the result.

@@ -132,12 +132,9 @@ impl TransferEncoder {
         message.extend_from_slice(&self.opt);
         let counts = [count, 0, u16::from(!self.opt.is_empty())];
         let count_fields = message.get_mut(HEADER_LEN - 6..HEADER_LEN);
-        for (octets, count) in count_fields
-            .unwrap_or_default()
-            .chunks_exact_mut(2)
-            .zip(counts)
-        {
-            octets.copy_from_slice(&count.to_be_bytes());
+        let (count_fields, _) = count_fields.unwrap_or_default().as_chunks_mut();
+        for (octets, count) in count_fields.iter_mut().zip(counts) {
+            *octets = count.to_be_bytes();
         }
         Some(message)
     }

@@ -19,7 +19,7 @@ pub struct QueryCount {
 /// Counts the queries of byte strings in bounded memory. Most are stored inline, because rare
 /// values are added and forgotten many times in one search.
 #[derive(Debug, Default)]
-pub(crate) struct TopCounter(HashMap<SmallVec<[u8; 32]>, u64>);
+pub(crate) struct TopCounter(HashMap<SmallVec<u8, 32>, u64>);
 
 /// The number of distinct values that are counted exactly. When it is reached, the rarer half is
 /// forgotten, so the counts of rare values may then be too low.
@@ -36,7 +36,7 @@ impl TopCounter {
             kept.select_nth_unstable_by_key(MAX_VALUES / 2, |(_, count)| Reverse(*count));
             self.0.extend(kept.into_iter().take(MAX_VALUES / 2));
         }
-        self.0.insert(SmallVec::from_slice(value), count);
+        self.0.insert(SmallVec::from(value), count);
     }
 
     /// Returns the `limit` most frequent values, converted to text by `show`.

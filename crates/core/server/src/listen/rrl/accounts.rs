@@ -59,10 +59,7 @@ impl RateLimitAccounts {
         let burst_end = now + cost.max(nanoseconds(BURST));
         let debt_limit = burst_end + nanoseconds(window);
         let charge = |used_until: u64| (used_until.max(now) + cost).min(debt_limit);
-        let (Ok(previous) | Err(previous)) =
-            account.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |used_until| {
-                Some(charge(used_until))
-            });
+        let previous = account.update(Ordering::Relaxed, Ordering::Relaxed, charge);
         charge(previous) <= burst_end
     }
 }
