@@ -87,6 +87,6 @@ fn list(directory: &Path) -> io::Result<Vec<RestoreCopy>> {
 }
 
 fn number_in(name: &str) -> Option<u64> {
-    let number = name.strip_prefix(PREFIX)?.strip_suffix(SUFFIX)?;
+    let number = name.strip_circumfix(PREFIX, SUFFIX)?;
     number.parse().ok()
 }

@@ -294,7 +294,7 @@ impl Explainer {
     fn listener(&self, text: &str) -> Result<ListenAddr, ExplainError> {
         let listeners = self.view.server.listeners();
         let is_match = |listener: &&ListenAddr| {
-            let port = text.strip_prefix(':').unwrap_or(text);
+            let port = text.trim_prefix(':');
             listener.to_string() == text || listener.port.to_string() == port
         };
         listeners.iter().find(is_match).copied().ok_or_else(|| {

@@ -76,7 +76,7 @@ pub fn display_name(name: &Name) -> String {
         return ".".to_owned();
     }
     let text = name.to_string();
-    text.strip_suffix('.').unwrap_or(&text).to_owned()
+    text.trim_suffix('.').to_owned()
 }
 
 /// The number of members that a sentence names.

@@ -339,7 +339,7 @@ impl AdminRequest {
             .flat_map(|tags| tags.split(','))
             .any(|known| {
                 let known = known.trim();
-                let known = known.strip_prefix("W/").unwrap_or(known);
+                let known = known.trim_prefix("W/");
                 known == "*" || known.trim_matches('"') == tag
             })
     }

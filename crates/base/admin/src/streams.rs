@@ -1,6 +1,5 @@
 //! Server-sent event streams, with a limit per listener.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -85,7 +84,7 @@ impl EventStreamLimiter {
         };
         let events = stream::unfold(open_stream, async |mut open_stream| {
             let event = open_stream.next().await?;
-            Some((Ok::<_, Infallible>(event), open_stream))
+            Some((Ok::<_, !>(event), open_stream))
         });
         let keep_alive = KeepAlive::new().interval(KEEP_ALIVE_INTERVAL);
         let mut response = Sse::new(events).keep_alive(keep_alive).into_response();

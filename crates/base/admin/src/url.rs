@@ -30,7 +30,7 @@ pub fn form_field(form: &str, name: &str) -> Option<String> {
 /// Anything but a page of the console yields the overview, so that no link can make the console
 /// redirect to another site.
 pub fn local_page(next: &str) -> String {
-    let next = next.strip_prefix('/').unwrap_or(next);
+    let next = next.trim_prefix('/');
     let page = next.split('?').next().unwrap_or_default();
     let is_page = page.bytes().all(|byte| byte.is_ascii_lowercase());
     if is_page && next.bytes().all(|byte| byte.is_ascii_graphic()) {

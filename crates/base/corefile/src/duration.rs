@@ -45,7 +45,7 @@ impl SignedDuration {
         let invalid = || DurationError::Invalid(text.to_owned());
         let (negative, mut rest) = match text.strip_prefix('-') {
             Some(rest) => (true, rest),
-            None => (false, text.strip_prefix('+').unwrap_or(text)),
+            None => (false, text.trim_prefix('+')),
         };
         if rest == "0" {
             return Ok(Self {

@@ -102,7 +102,7 @@ pub fn root_key(scheme: ServerBlockScheme, port: u16) -> String {
 
 /// Parses an IP address in square brackets.
 fn parse_bracketed_address(zone: &str) -> Option<IpAddr> {
-    let address = zone.strip_prefix('[')?.strip_suffix(']')?;
+    let address = zone.strip_circumfix('[', ']')?;
     address.parse().ok()
 }
 

@@ -4,7 +4,6 @@ mod sizes;
 #[cfg(test)]
 mod tests;
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
@@ -125,7 +124,7 @@ impl Mirror {
     }
 
     /// Keeps `consumer` current, and retries after every failure. Drop the future to stop.
-    pub async fn run(mut self, mut consumer: impl MirrorConsumer) -> Infallible {
+    pub async fn run(mut self, mut consumer: impl MirrorConsumer) -> ! {
         loop {
             let Err(error) = Box::pin(self.follow(&mut consumer)).await;
             debug!(%error, "the watch of etcd ended");
@@ -150,10 +149,7 @@ impl Mirror {
     }
 
     /// Brings the copy up to date and watches, until something fails.
-    async fn follow(
-        &mut self,
-        consumer: &mut impl MirrorConsumer,
-    ) -> Result<Infallible, EtcdError> {
+    async fn follow(&mut self, consumer: &mut impl MirrorConsumer) -> Result<!, EtcdError> {
         let connection = self.client.connection().await?;
         let (cluster_id, revision) = self.load(&connection, consumer).await?;
         let create = WatchCreateRequest {
@@ -306,7 +302,7 @@ async fn heartbeat(
     key: Vec<u8>,
     cluster_id: u64,
     mut revision: i64,
-) -> Infallible {
+) -> ! {
     loop {
         sleep(HEARTBEAT_INTERVAL).await;
         match read_header(connection, key.clone()).await {

@@ -113,7 +113,7 @@ pub(crate) fn pattern_base(path: &str) -> PathBuf {
         .components()
         .take_while(|component| !component.as_os_str().to_str().is_some_and(is_pattern))
         .collect();
-    if base.as_os_str().is_empty() {
+    if base.is_empty() {
         return PathBuf::from(".");
     }
     base

@@ -208,7 +208,7 @@ fn next_token(text: &str) -> Result<(Token<'_>, &str), TemplateErrorKind> {
 
 /// Lexes a number. Floats become string tokens, because there is no floating-point arithmetic.
 fn number(text: &str, first: char) -> Result<(Token<'_>, &str), TemplateErrorKind> {
-    let digits = text.strip_prefix(['-', '+']).unwrap_or(text);
+    let digits = text.trim_prefix(['-', '+']);
     let (digits, rest) = split_while(digits, |c| c == '.' || is_name(c));
     let whole = text.get(..text.len() - rest.len()).unwrap_or_default();
     if let Some(number) = parse_integer(whole) {
@@ -223,7 +223,7 @@ fn number(text: &str, first: char) -> Result<(Token<'_>, &str), TemplateErrorKin
 /// Reads an integer in Go's notation: decimal, or after `0x`, `0b`, `0o` or a leading zero.
 pub fn parse_integer(text: &str) -> Option<i64> {
     let text = text.replace('_', "").to_ascii_lowercase();
-    let unsigned = text.strip_prefix(['-', '+']).unwrap_or(&text);
+    let unsigned = text.trim_prefix(['-', '+']);
     let sign = text.strip_suffix(unsigned)?;
     let (radix, digits) = match unsigned.split_at_checked(2) {
         Some(("0x", digits)) => (16, digits),

@@ -97,7 +97,7 @@ impl Name {
         if text.is_empty() {
             return Err(NameError::Empty);
         }
-        let relative = text.strip_suffix('.').unwrap_or(text);
+        let relative = text.trim_suffix('.');
         if relative.is_empty() {
             return Ok(Self::root());
         }

@@ -19,7 +19,7 @@ pub(crate) fn choose(
 ) -> Option<PathBuf> {
     if let Some(list) = variable("STATE_DIRECTORY") {
         // systemd joins the paths with colons if a unit has several.
-        return env::split_paths(&list).find(|path| !path.as_os_str().is_empty());
+        return env::split_paths(&list).find(|path| !path.is_empty());
     }
     if uid == 0 {
         return Some(Path::new(SYSTEM_DIRECTORY).join(port.to_string()));

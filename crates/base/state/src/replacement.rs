@@ -45,9 +45,7 @@ impl FileReplacement {
     pub fn commit(self, path: &Path) -> io::Result<()> {
         self.file.sync_all()?;
         fs::rename(&self.temporary, path)?;
-        let directory = path
-            .parent()
-            .filter(|parent| !parent.as_os_str().is_empty());
+        let directory = path.parent().filter(|parent| !parent.is_empty());
         File::open(directory.unwrap_or_else(|| Path::new(".")))?.sync_all()
     }
 }

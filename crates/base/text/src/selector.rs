@@ -107,7 +107,7 @@ impl LabelRequirement {
             return of(key, LabelSelectorOperator::NotIn(one(value)?));
         }
         if let Some((key, value)) = text.split_once('=') {
-            let value = value.strip_prefix('=').unwrap_or(value);
+            let value = value.trim_prefix('=');
             return of(key, LabelSelectorOperator::In(one(value)?));
         }
         of(text, LabelSelectorOperator::Exists)

@@ -393,7 +393,7 @@ pub(crate) fn short_id(id: &str) -> &str {
 
 /// Strips the leading slash that engines put before a container's name.
 pub(crate) fn strip_leading_slash(name: &str) -> String {
-    name.strip_prefix('/').unwrap_or(name).to_owned()
+    name.trim_prefix('/').to_owned()
 }
 
 #[cfg(test)]

@@ -569,7 +569,7 @@ async fn only_harmless_requests_are_made() {
     assert!(requests.len() >= 5, "{requests:?}");
     for request in requests {
         let path = request.target.split('?').next().unwrap();
-        let path = path.strip_prefix("/v1.53").unwrap_or(path);
+        let path = path.trim_prefix("/v1.53");
         let is_known = matches!(path, "/_ping" | "/version" | "/events")
             || path == "/containers/json"
             || (path.starts_with("/containers/c") && path.ends_with("/json"))

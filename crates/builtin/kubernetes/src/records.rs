@@ -67,7 +67,7 @@ pub(crate) fn merge(mut records: Vec<&ZoneRecord>) -> ZoneRecords {
 /// Encodes a plain text, or a series of quoted texts, as character strings of at most 255 octets
 /// (RFC 1035 §3.3).
 fn strings(text: &str) -> Option<Vec<u8>> {
-    let parts = match text.strip_prefix('"').and_then(|it| it.strip_suffix('"')) {
+    let parts = match text.strip_circumfix('"', '"') {
         Some(quoted) => quoted.split("\" \"").collect(),
         None => vec![text],
     };

@@ -169,10 +169,7 @@ fn parse_server(kind: &str, text: &str) -> Option<WanDiscoveryServer> {
     let (authority, path) = match kind {
         "http" => {
             let (authority, path) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
-            (
-                authority,
-                format!("/{}", path.strip_prefix('/').unwrap_or(path)),
-            )
+            (authority, format!("/{}", path.trim_prefix('/')))
         }
         _ => (rest, String::new()),
     };

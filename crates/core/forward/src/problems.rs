@@ -339,7 +339,7 @@ fn new(kind: ProblemKind, subject: &str, title: String) -> Problem {
 }
 
 fn short(address: &str) -> &str {
-    address.strip_suffix(":53").unwrap_or(address)
+    address.trim_suffix(":53")
 }
 
 fn loop_remedy(address: &str) -> String {

@@ -149,7 +149,7 @@ impl Rule {
             RuleSlot::Weekly => SettingKind::WeeklyRule,
             RuleSlot::Temporary => SettingKind::TemporaryRule,
         };
-        let rest = key.strip_prefix(COMMON_PREFIX).unwrap_or(&key);
+        let rest = key.trim_prefix(COMMON_PREFIX);
         kind.key(format_args!("{}/{rest}", self.action.as_str()))
     }
 
@@ -308,7 +308,7 @@ pub fn rule_name(text: &str) -> Result<Name, String> {
         ));
     }
     // A rule includes the subdomains anyway.
-    let name = Name::from_host(text.strip_prefix("*.").unwrap_or(text));
+    let name = Name::from_host(text.trim_prefix("*."));
     name.ok().filter(|name| !name.is_wildcard()).ok_or_else(|| {
         format!(
             "{shown:?} is not a domain name: write a name such as example.org, and put patterns \
@@ -331,7 +331,7 @@ fn has_mark_by_default(action: RuleAction, names: &NamePattern) -> bool {
 
 /// Returns the key of a `kind` that continues with the rest of the key of a rule.
 pub(crate) fn annotation_key(kind: SettingKind, rule_key: &str) -> String {
-    kind.key(rule_key.strip_prefix(COMMON_PREFIX).unwrap_or(rule_key))
+    kind.key(rule_key.trim_prefix(COMMON_PREFIX))
 }
 
 /// Returns the key of a rule, given the rest of a key that [`annotation_key`] has made from it.

@@ -459,7 +459,7 @@ impl MasterFileParser<'_, '_> {
         scope: &MasterFileScope,
     ) {
         let apex = self.apex.as_wire();
-        let labels = apex.strip_suffix(&[0]).unwrap_or(apex);
+        let labels = apex.trim_suffix(&[0]);
         let is_doubled = wire
             .strip_suffix(apex)
             .is_some_and(|it| it.ends_with(labels));

@@ -1,7 +1,6 @@
 //! The records that a directive such as `dynupdate` contributes to a zone.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
@@ -77,7 +76,7 @@ impl RecordTree {
     /// Returns the names that were added, changed or removed since `older`.
     pub fn changed_names(&self, older: &Self) -> Vec<Name> {
         let mut names = Vec::new();
-        let ControlFlow::Continue(()) = older.tree.compare::<Infallible>(&self.tree, |old, new| {
+        let ControlFlow::Continue(()) = older.tree.compare::<!>(&self.tree, |old, new| {
             names.extend(new.or(old).map(|node| node.key.to_name(&self.apex)));
             ControlFlow::Continue(())
         });

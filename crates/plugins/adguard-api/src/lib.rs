@@ -66,7 +66,7 @@ impl RoutePlugin for AdGuardApi {
 async fn translate(client: &ApiClient<'_>, method: RouteMethod) -> ApiResult<Option<Value>> {
     let state = protection::BlockState::read(client).await?;
     let path = &client.request.path;
-    let body = match (method, path.strip_prefix("/control/").unwrap_or(path)) {
+    let body = match (method, path.trim_prefix("/control/")) {
         (Get, "status") => status::status(client, &state),
         (Get, "stats") => statistics::stats(client).await?,
         (Get, "querylog/config") => statistics::query_log_config(client).await?,

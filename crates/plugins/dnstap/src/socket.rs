@@ -50,7 +50,7 @@ impl CollectorConnection {
         let mut payload = vec![0; length as usize];
         self.0.read_exact(&mut payload).await?;
         let is_right = payload.starts_with(&(control as u32).to_be_bytes());
-        is_right.then_some(()).ok_or_else(wrong)
+        is_right.ok_or_else(wrong)
     }
 }
 

@@ -24,7 +24,7 @@ pub(super) fn warnings(directive: &Located<DynupdateSettings>) -> Vec<ConfigWarn
     let message = match &directive.store {
         StoreSettings::StateDirectory => None,
         StoreSettings::Database(path) => (path.parent())
-            .filter(|it| !it.as_os_str().is_empty() && matches!(it.try_exists(), Ok(false)))
+            .filter(|it| !it.is_empty() && matches!(it.try_exists(), Ok(false)))
             .map(|it| format!("the directory {} does not exist: create it", it.display())),
         StoreSettings::Etcd(etcd) => etcd.connection.check_files().err().map(|it| it.to_string()),
     };

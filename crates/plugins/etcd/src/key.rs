@@ -11,7 +11,7 @@ pub(crate) fn name_of_key(relative: &[u8]) -> Result<Name, NameError> {
     if relative.is_empty() {
         return Ok(Name::root());
     }
-    let relative = relative.strip_suffix('/').unwrap_or(&relative);
+    let relative = relative.trim_suffix('/');
     // A segment may contain dots: some programs name an instance after its address.
     let mut text = String::with_capacity(relative.len() + 1);
     for segment in relative.rsplit('/') {

@@ -167,7 +167,7 @@ impl CorefileParser<'_> {
         let path = Path::new(&*position.file);
         let is_stream = STDIN_NAMES.contains(&&*position.file);
         let directory = match path.parent() {
-            Some(parent) if !is_stream && !parent.as_os_str().is_empty() => parent,
+            Some(parent) if !is_stream && !parent.is_empty() => parent,
             _ => Path::new("."),
         };
         std::path::absolute(directory).unwrap_or_else(|_| directory.to_owned())

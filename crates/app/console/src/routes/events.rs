@@ -1,7 +1,6 @@
 //! The API's stream of server-sent events.
 
 use std::collections::BTreeSet;
-use std::convert::Infallible;
 use std::time::Duration;
 
 use portolan_admin::error::RequestError;
@@ -80,7 +79,7 @@ impl EventSubscriber {
         }
     }
 
-    async fn send_statuses(&self) -> Result<Infallible, SubscriberDisconnected> {
+    async fn send_statuses(&self) -> Result<!, SubscriberDisconnected> {
         let mut ticks = tokio::time::interval(STATUS_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
@@ -91,7 +90,7 @@ impl EventSubscriber {
     }
 
     /// Sends an event for each addition or removal of a name after the one with `last_id`.
-    async fn send_changes(&self, mut last_id: u64) -> Result<Infallible, SubscriberDisconnected> {
+    async fn send_changes(&self, mut last_id: u64) -> Result<!, SubscriberDisconnected> {
         let log = self.console.view.builder.change_log();
         let mut count = log.count();
         loop {

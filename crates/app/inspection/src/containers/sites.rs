@@ -52,7 +52,7 @@ impl SiteItem {
             ..self.owner.clone()
         };
         let phrase = without_host.phrase();
-        phrase.strip_prefix("the ").unwrap_or(&phrase).to_owned()
+        phrase.trim_prefix("the ").to_owned()
     }
 }
 

@@ -125,7 +125,7 @@ fn affects(problem: &portolan_problems::Problem, names: &[&Name], reached: &[&st
         // A notice is about one item, which is unrelated to most names.
         return is_reached && problem.kind.severity <= Severity::Warning;
     };
-    let zone = format!("{}.", zone.strip_prefix("*.").unwrap_or(zone)).parse::<Name>();
+    let zone = format!("{}.", zone.trim_prefix("*.")).parse::<Name>();
     let is_within = zone.is_ok_and(|zone| names.iter().any(|name| name.is_within(&zone)));
     let uses_upstreams = problem
         .plugin

@@ -115,7 +115,7 @@ pub fn setup(
                 _ => Err(words.unknown_property()),
             }
         });
-        if auto.path.as_os_str().is_empty() {
+        if auto.path.is_empty() {
             let message = "'auto' has no directory and serves no zones: remove it, or write \
                            'directory DIRECTORY' into its braces";
             scope.warn_ignored(&directive.name, IgnoredDirectiveExtent::Whole, message);

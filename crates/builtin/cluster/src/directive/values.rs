@@ -192,7 +192,7 @@ const BROADCAST: IpAddr = IpAddr::V4(std::net::Ipv4Addr::BROADCAST);
 /// underscores that container names use. A name that ends in a number is treated as a mistyped
 /// address.
 fn is_host_name(text: &str) -> bool {
-    let text = text.strip_suffix('.').unwrap_or(text);
+    let text = text.trim_suffix('.');
     let is_inner = |octet: u8| octet.is_ascii_alphanumeric() || matches!(octet, b'-' | b'_');
     let is_label = |label: &str| {
         let hyphen = label.starts_with('-') || label.ends_with('-');

@@ -5,7 +5,6 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
@@ -271,14 +270,11 @@ impl ConflictDelegate for GossipDelegate {
 }
 
 impl MergeDelegate for GossipDelegate {
-    type Error = Infallible;
+    type Error = !;
     type Id = Arc<str>;
     type Address = SocketAddr;
 
-    async fn notify_merge(
-        &self,
-        _peers: Arc<[NodeState<Arc<str>, SocketAddr>]>,
-    ) -> Result<(), Infallible> {
+    async fn notify_merge(&self, _peers: Arc<[NodeState<Arc<str>, SocketAddr>]>) -> Result<(), !> {
         // `notify_alive` validates each peer individually.
         Ok(())
     }

@@ -171,7 +171,7 @@ fn parse_unix_socket(url: &str, path: &str) -> Result<EngineEndpoint, EndpointEr
 
 /// Parses a host with an optional port and trailing slash.
 fn parse_host_port(url: &str, text: &str, default_port: u16) -> Result<HostPort, EndpointError> {
-    HostPort::parse(text.strip_suffix('/').unwrap_or(text), default_port)
+    HostPort::parse(text.trim_suffix('/'), default_port)
         .ok_or_else(|| EndpointError::BadAuthority(url.to_owned()))
 }
 

@@ -3,7 +3,6 @@
 //! bollard accepts only a response that hyper has received, and reads its body without a limit. So
 //! the body is read and checked on the way, and served to bollard over a connection in memory.
 
-use std::convert::Infallible;
 use std::future::ready;
 use std::io;
 
@@ -64,7 +63,7 @@ async fn serve(
     body: BoxStream<'static, Bytes>,
     tasks: &Tasks,
 ) -> Result<Response<Incoming>, BollardError> {
-    let frames = body.map(|octets| Ok::<_, Infallible>(Frame::data(octets)));
+    let frames = body.map(|octets| Ok::<_, !>(Frame::data(octets)));
     let response = Mutex::new(Some(Response::new(StreamBody::new(frames))));
     let service = service_fn(move |_| ready(response.lock().take().ok_or("a second request")));
     let (near, far) = tokio::io::duplex(MAX_BUFFERED);

@@ -241,7 +241,7 @@ impl NetworkAttachment {
 /// Returns the other container whose network is shared in a network mode such as `container:NAME`.
 pub(crate) fn network_host(mode: Option<&str>) -> Option<&str> {
     let name = mode?.strip_prefix("container:")?;
-    Some(name.strip_prefix('/').unwrap_or(name)).filter(|name| !name.is_empty())
+    Some(name.trim_prefix('/')).filter(|name| !name.is_empty())
 }
 
 #[cfg(test)]

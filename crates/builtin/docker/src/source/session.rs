@@ -10,7 +10,6 @@ mod images;
 mod services;
 mod stopped;
 
-use std::convert::Infallible;
 use std::pin::pin;
 use std::time::Duration;
 
@@ -63,7 +62,7 @@ impl EngineWatcher {
     pub(crate) async fn run_session(
         &mut self,
         socket_watch: &mut Option<SocketWatch>,
-    ) -> Result<Infallible, EngineDisconnectReason> {
+    ) -> Result<!, EngineDisconnectReason> {
         let client = EngineClient::new(&self.config.endpoint, &self.tasks)?;
         self.wait_for_ping(&client).await?;
         self.find_host().await?;

@@ -9,7 +9,6 @@ mod progress;
 mod reconnect;
 mod reporters;
 
-use std::convert::Infallible;
 use std::future::Future;
 use std::pin::pin;
 use std::sync::Arc;
@@ -115,7 +114,7 @@ impl EngineWatcher {
             if let Some(socket_watch) = &mut socket_watch {
                 SocketWatch::mark_seen(socket_watch);
             }
-            let result: Result<Infallible, EngineDisconnectReason> =
+            let result: Result<!, EngineDisconnectReason> =
                 Box::pin(self.run_session(&mut socket_watch)).await;
             let error = match result {
                 Err(EngineDisconnectReason::Lost(error)) => error,

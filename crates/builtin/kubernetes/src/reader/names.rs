@@ -122,6 +122,6 @@ impl ObjectRecordBuilder<'_> {
 pub(super) fn items(list: &str) -> impl Iterator<Item = &str> {
     list.split(',')
         .map(str::trim)
-        .map(|it| it.strip_suffix('.').unwrap_or(it))
+        .map(|it| it.trim_suffix('.'))
         .filter(|it| !it.is_empty())
 }

@@ -265,7 +265,7 @@ fn with_single_arguments<'t>(word: &Word<'t>, arguments: &[Word<'t>]) -> Word<'t
     let text = replace_placeholders(&word.text, "{args", |reference| {
         let index = reference
             .strip_prefix('.')
-            .or_else(|| reference.strip_prefix('[')?.strip_suffix(']'))?;
+            .or_else(|| reference.strip_circumfix('[', ']'))?;
         let argument = arguments.get(index.parse::<usize>().ok()?)?;
         first_used.get_or_insert(argument);
         Some(&argument.text)

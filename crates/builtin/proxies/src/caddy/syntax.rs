@@ -107,7 +107,7 @@ impl Word<'_> {
 
     /// Returns the text between `start` and `end`, if the word has them at its ends.
     pub(super) fn between(&self, start: &str, end: &str) -> Option<&str> {
-        self.text.strip_prefix(start)?.strip_suffix(end)
+        self.text.strip_circumfix(start, end)
     }
 }
 

@@ -135,7 +135,7 @@ fn is_blocking_rewrite(value: &str, author: ListAuthor) -> bool {
         ["NOERROR" | "NXDOMAIN" | "REFUSED" | "SERVFAIL"]
         | ["NOERROR" | "NXDOMAIN" | "REFUSED" | "SERVFAIL", "", ""] => true,
         [answer] | ["NOERROR", "A" | "AAAA" | "CNAME", answer] => {
-            BLOCK_PAGES.contains(&answer.strip_suffix('.').unwrap_or(answer))
+            BLOCK_PAGES.contains(&answer.trim_suffix('.'))
                 || answer.parse().is_ok_and(|address| is_sink(address, author))
         }
         _ => false,
@@ -257,7 +257,7 @@ fn parse_target(
         return parse_regex(regex, conditions);
     }
     let (start, rest) = split_start(pattern);
-    let text = rest.strip_suffix('|').unwrap_or(rest);
+    let text = rest.trim_suffix('|');
     // In a URL, each of these ends the host name.
     let text = ["^", "^*", "/*"]
         .into_iter()

@@ -7,7 +7,6 @@ mod executor;
 pub(crate) mod request;
 pub mod setup;
 
-use std::convert::Infallible;
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
@@ -54,7 +53,7 @@ async fn run(connection: ClientConnection, stream: impl ByteStream + 'static) {
     let answering = Arc::clone(&session);
     let service = service_fn(move |request| {
         let open = HttpRequestGuard::begin(&answering);
-        async move { Ok::<_, Infallible>(exchange::respond(&open.0.connection, request).await) }
+        async move { Ok::<_, !>(exchange::respond(&open.0.connection, request).await) }
     });
     let builder = builder();
     let mut http = pin!(builder.serve_connection(TokioIo::new(stream), service));

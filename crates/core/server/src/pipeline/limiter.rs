@@ -15,7 +15,6 @@
 //! cost that two colliding clients share one limit.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::hash::{BuildHasher as _, RandomState};
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -73,7 +72,7 @@ struct WaitingQuery {
     /// Whether the query is protected from eviction.
     is_protected: bool,
     /// Dropping this sender signals eviction to the query's task.
-    _eviction_tx: oneshot::Sender<Infallible>,
+    _eviction_tx: oneshot::Sender<!>,
 }
 
 /// The right of one query to wait for upstreams. Dropping it returns its permits to the limiter.
@@ -82,7 +81,7 @@ pub(crate) struct QueryPermit {
     limiter: Arc<QueryLimiter>,
     id: u64,
     /// Closed when the query is evicted.
-    eviction_rx: oneshot::Receiver<Infallible>,
+    eviction_rx: oneshot::Receiver<!>,
 }
 
 /// The limit that prevented a query from getting a permit.

@@ -100,7 +100,7 @@ impl CanonicalRrset {
     /// §3.1.3).
     pub(super) fn labels(&self) -> u8 {
         let owner = self.slice(&self.owner);
-        let mut rest = owner.strip_prefix(b"\x01*").unwrap_or(owner);
+        let mut rest = owner.trim_prefix(b"\x01*");
         let mut count = 0;
         while let [length @ 1..=63, tail @ ..] = rest {
             rest = tail.get(usize::from(*length)..).unwrap_or_default();

@@ -44,7 +44,7 @@ fn nsap(data: &mut RdataParser<'_, '_>) -> Result<(), ParseErrorKind> {
 fn location(data: &mut RdataParser<'_, '_>) -> Result<(), ParseErrorKind> {
     let latitude = angle(data, "a latitude such as 52 22 23 N", ["N", "S"], 90)?;
     let longitude = angle(data, "a longitude such as 4 53 32 E", ["E", "W"], 180)?;
-    let metres = |text: &str| decimal(text.strip_suffix(['m', 'M']).unwrap_or(text), 2);
+    let metres = |text: &str| decimal(text.trim_suffix(['m', 'M']), 2);
     let altitude = data.word("an altitude such as 10m", |text| {
         // The altitude is measured from 100 km below the reference spheroid.
         u32::try_from(metres(text)? + 10_000_000).ok()

@@ -272,7 +272,7 @@ impl NamesParameters {
     }
 
     fn expression(&self) -> Option<&str> {
-        self.name.strip_prefix('/')?.strip_suffix('/')
+        self.name.strip_circumfix('/', '/')
     }
 
     fn pattern(&self, name: Name) -> NamePattern {

@@ -234,7 +234,7 @@ impl BlockRuleItem {
     pub(super) fn display_name(&self) -> &str {
         match self.name.as_str() {
             "/./" => "*",
-            name => name.strip_suffix('.').unwrap_or(name),
+            name => name.trim_suffix('.'),
         }
     }
 

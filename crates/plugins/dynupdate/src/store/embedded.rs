@@ -78,7 +78,7 @@ pub(crate) fn default_path(state_directory: &Path, apex: &Name) -> PathBuf {
     }
     stem.make_ascii_lowercase();
     stem.truncate(MAX_FILE_STEM);
-    let stem = stem.strip_suffix('.').unwrap_or(&stem);
+    let stem = stem.trim_suffix('.');
     let stem = if stem.is_empty() { "root" } else { stem };
     state_directory.join(PLUGIN).join(format!("{stem}.redb"))
 }

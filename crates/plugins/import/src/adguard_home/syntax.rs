@@ -101,7 +101,7 @@ impl ValueFilter {
             };
             let unquoted = ['\'', '"']
                 .into_iter()
-                .find_map(|quote| value.strip_prefix(quote)?.strip_suffix(quote));
+                .find_map(|quote| value.strip_circumfix(quote, quote));
             list.push(unquoted.unwrap_or(value).replace('\\', ""));
         }
         ensure!(

@@ -200,7 +200,7 @@ fn parse_url(text: &str) -> Option<ApiEndpoint> {
     };
     let is_plain = |octet: u8| octet.is_ascii_alphanumeric() || b"/-._~%:[]".contains(&octet);
     let (server, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
-    let address = server.strip_prefix('[').and_then(|it| it.strip_suffix(']'));
+    let address = server.strip_circumfix('[', ']');
     let server = values::parse_server(address.unwrap_or(server), port).ok()?;
     let path = path.trim_end_matches('/').to_owned();
     rest.bytes().all(is_plain).then_some(ApiEndpoint {

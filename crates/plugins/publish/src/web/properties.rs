@@ -107,7 +107,7 @@ fn has_all(record: &ProviderRecord, wanted: &ProviderProperties) -> bool {
 /// Looks up a provider-specific property by name, with or without the `webhook/` prefix that
 /// annotations give it.
 fn get<'p>(properties: &'p ProviderProperties, name: &str) -> Option<&'p String> {
-    let bare = name.strip_prefix("webhook/").unwrap_or(name);
+    let bare = name.trim_prefix("webhook/");
     properties
         .get(bare)
         .or_else(|| properties.get(&format!("webhook/{bare}")))

@@ -58,7 +58,7 @@ impl NameMatcher {
     pub(super) fn equal_to(name: &str) -> Self {
         let name = match Name::from_ascii_or_idn(name) {
             Ok(parsed) if !name.contains('\\') => parsed.to_string(),
-            _ => format!("{}.", name.strip_suffix('.').unwrap_or(name)).to_ascii_lowercase(),
+            _ => format!("{}.", name.trim_suffix('.')).to_ascii_lowercase(),
         };
         Self::new(&name, NameMatchMode::Exact)
     }

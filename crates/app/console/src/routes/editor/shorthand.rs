@@ -53,7 +53,7 @@ pub(super) async fn dead_short_target(
 
 /// Puts a name such as `nas` or `*.apps` into `domain`. Returns `None` for any other name.
 fn completed_name(name: &str, domain: &str) -> Option<String> {
-    let base = name.strip_prefix("*.").unwrap_or(name);
+    let base = name.trim_prefix("*.");
     let is_short = !base.is_empty() && !base.contains(['.', ':']);
     (is_short && !base.eq_ignore_ascii_case(domain)).then(|| format!("{name}.{domain}"))
 }

@@ -82,7 +82,7 @@ fn read_data(words: &mut ArgumentCursor<'_>) -> Result<EdnsOptionValue, ConfigEr
         })?;
         return Ok(EdnsOptionValue::Octets(octets));
     }
-    match text.strip_prefix('{').and_then(|it| it.strip_suffix('}')) {
+    match text.strip_circumfix('{', '}') {
         Some(name) => parse_variable(words, token, name),
         None => Ok(EdnsOptionValue::Octets(text.as_bytes().to_vec())),
     }

@@ -28,7 +28,7 @@ pub(super) fn parse(text: &str) -> Result<UpstreamConfig, String> {
         return Err(format!("invalid address: {shown:?}"));
     }
     if let Some(EncryptedTransport::Https(own_path)) = &mut transport {
-        let parsed = path.strip_prefix('/').unwrap_or(path).parse();
+        let parsed = path.trim_prefix('/').parse();
         *own_path = parsed.map_err(|error| format!("invalid path after {shown}: {error}"))?;
     } else if !path.is_empty() {
         return Err(format!(

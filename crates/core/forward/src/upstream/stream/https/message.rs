@@ -106,7 +106,6 @@ pub(super) fn base64url(octets: &[u8]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use std::convert::Infallible;
     use std::pin::Pin;
     use std::task::{Context, Poll};
     use std::time::Duration;
@@ -151,12 +150,12 @@ mod tests {
 
     impl Body for UnsizedBody {
         type Data = Bytes;
-        type Error = Infallible;
+        type Error = !;
 
         fn poll_frame(
             mut self: Pin<&mut Self>,
             context: &mut Context<'_>,
-        ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
+        ) -> Poll<Option<Result<Frame<Bytes>, !>>> {
             Pin::new(&mut self.0).poll_frame(context)
         }
     }
