@@ -68,7 +68,7 @@ impl ServerTls {
         clients: Option<ClientAuth>,
     ) -> Result<Self, TlsSetupError> {
         let provider = Arc::new(CryptoProvider {
-            // Clients send a key share for one of these in their first message; any other group
+            // Most clients send a key share for one of these in their first message; any other group
             // costs a round trip.
             kx_groups: vec![kx_group::X25519, kx_group::SECP256R1],
             ..portolan_client::crypto_provider()

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use portolan_client::CertificateKeyPaths;
 use portolan_file_watch::FileStamp;
+use rcgen::{CertificateParams, KeyPair, PKCS_ECDSA_P256_SHA256};
 
 use crate::certificate::CertificateEntry;
 use crate::files::OpenCertificateFiles;
@@ -96,10 +97,7 @@ fn pair(certificate: &Path, key: &Path, open: &mut OpenCertificateFiles) -> Cert
 
 /// Generates a self-signed certificate.
 fn self_signed() -> Result<CertificateEntry, CertificateLoadError> {
-    let generated = rcgen::generate_simple_self_signed([OWN_NAME.to_owned()])
-        .map_err(CertificateLoadError::GenerationFailed)?;
-    let chain = generated.cert.pem();
-    let key = generated.signing_key.serialize_pem();
+    let (chain, key) = generate_pem().map_err(CertificateLoadError::GenerationFailed)?;
     let path = Path::new(OWN_NAME);
     let files = CertificateKeyPaths {
         certificate: path,
@@ -113,3 +111,25 @@ fn self_signed() -> Result<CertificateEntry, CertificateLoadError> {
 
 /// The name in the self-signed certificate. Clients do not verify it.
 const OWN_NAME: &str = "portolan";
+
+/// Returns a new self-signed certificate and its key.
+fn generate_pem() -> Result<(String, String), rcgen::Error> {
+    // The default of rcgen is P-384, which makes each handshake slower.
+    let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?;
+    let certificate = CertificateParams::new([OWN_NAME.to_owned()])?.self_signed(&key)?;
+    Ok((certificate.pem(), key.serialize_pem()))
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio_rustls::rustls::SignatureScheme;
+
+    use super::*;
+
+    #[test]
+    fn the_self_signed_certificate_has_a_p256_key() {
+        let certificate = self_signed().unwrap().certificate.unwrap();
+        let offered = [SignatureScheme::ECDSA_NISTP256_SHA256];
+        assert!(certificate.key.key.choose_scheme(&offered).is_some());
+    }
+}

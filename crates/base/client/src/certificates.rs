@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use portolan_text::{DecodeError, to_utf8};
 use tokio_rustls::rustls;
+use tokio_rustls::rustls::crypto::ring::kx_group;
 use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
 use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, pem};
@@ -237,7 +238,12 @@ pub fn system_authorities() -> Result<Option<RootCertStore>, CertificateError> {
     reason = "we offer no post-quantum key exchange; see internals/decisions.md"
 )]
 pub fn crypto_provider() -> CryptoProvider {
-    ring::default_provider()
+    CryptoProvider {
+        // A client sends a key share only for the first group. rustls begins with P-384, which is slow,
+        // and costs a round trip to a server that lacks it.
+        kx_groups: vec![kx_group::X25519, kx_group::SECP256R1, kx_group::SECP384R1],
+        ..ring::default_provider()
+    }
 }
 
 /// Starts a client configuration with ring and the default protocol versions.
@@ -315,8 +321,27 @@ mod tests {
     use std::fs;
 
     use portolan_testkit::tls::{CertificateValidity, PemIdentity, TestAuthority};
+    use tokio_rustls::rustls::NamedGroup;
 
     use super::*;
+
+    #[test]
+    fn a_client_prefers_x25519_and_still_offers_the_nist_curves() {
+        let groups: Vec<_> = builder()
+            .crypto_provider()
+            .kx_groups
+            .iter()
+            .map(|group| group.name())
+            .collect();
+        assert_eq!(
+            groups,
+            [
+                NamedGroup::X25519,
+                NamedGroup::secp256r1,
+                NamedGroup::secp384r1
+            ]
+        );
+    }
 
     #[test]
     fn an_unusable_ca_file_is_reported_with_path_and_reason() {

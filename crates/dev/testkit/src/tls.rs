@@ -5,10 +5,14 @@ use std::process::Command;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, date_time_ymd};
+use rcgen::{
+    BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, PKCS_ECDSA_P256_SHA256,
+    date_time_ymd,
+};
 use tokio::io::{AsyncWriteExt as _, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio_rustls::TlsAcceptor;
+use tokio_rustls::rustls::crypto::ring::kx_group;
 use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
 use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -72,7 +76,15 @@ pub struct TlsFrontStats {
 /// Returns the algorithms for the clients and servers of tests.
 #[expect(deprecated, reason = "tests need no post-quantum key exchange")]
 pub fn crypto_provider() -> Arc<CryptoProvider> {
-    Arc::new(ring::default_provider())
+    Arc::new(CryptoProvider {
+        // This is the order of browsers.
+        kx_groups: vec![kx_group::X25519, kx_group::SECP256R1, kx_group::SECP384R1],
+        ..ring::default_provider()
+    })
+}
+
+fn new_key() -> Result<KeyPair, rcgen::Error> {
+    KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)
 }
 
 /// Returns a new ECDSA P-256 key as PEM.
@@ -81,7 +93,7 @@ pub fn crypto_provider() -> Arc<CryptoProvider> {
 ///
 /// Fails if there is no source of random numbers.
 pub fn private_key_pem() -> anyhow::Result<String> {
-    Ok(KeyPair::generate()?.serialize_pem())
+    Ok(new_key()?.serialize_pem())
 }
 
 impl TestAuthority {
@@ -91,7 +103,7 @@ impl TestAuthority {
     ///
     /// Fails if key generation fails.
     pub fn new() -> anyhow::Result<Self> {
-        let key = KeyPair::generate()?;
+        let key = new_key()?;
         let mut params = CertificateParams::new(Vec::new())?;
         // The CA needs a distinct name, or OpenSSL would treat the issued certificates as
         // self-signed.
@@ -121,7 +133,7 @@ impl TestAuthority {
         names: &[&str],
         validity: CertificateValidity,
     ) -> anyhow::Result<PemIdentity> {
-        let key = KeyPair::generate()?;
+        let key = new_key()?;
         let certificate = params(names, validity)?.signed_by(&key, &self.issuer)?;
         Ok(PemIdentity {
             certificate: certificate.pem(),
@@ -137,7 +149,7 @@ impl PemIdentity {
     ///
     /// Fails if an entry of `names` is neither a name nor an address.
     pub fn self_signed(names: &[&str]) -> anyhow::Result<Self> {
-        let key = KeyPair::generate()?;
+        let key = new_key()?;
         let certificate = params(names, CertificateValidity::Current)?.self_signed(&key)?;
         Ok(Self {
             certificate: certificate.pem(),
@@ -151,7 +163,7 @@ impl PemIdentity {
     ///
     /// Fails if `openssl` is missing or fails.
     pub fn version_1(common_name: &str) -> anyhow::Result<Self> {
-        let key = KeyPair::generate()?;
+        let key = new_key()?;
         let file = tempfile::NamedTempFile::new()?;
         std::fs::write(&file, key.serialize_pem())?;
         // OpenSSL 3.2 and later need `-x509v1`, which earlier versions do not know.
