@@ -121,17 +121,21 @@ impl ApiServerClient {
                 .map_err(|_| ApiRequestError::Timeout)??;
             let page = json::read(&text, kind, &self.keys, &mut |item| {
                 let object = KubeObject::read(kind, item);
-                if known.get(&object.key).is_none()
-                    && let Err(error) = budget.spend(object.memory())
+                let before = known.get(&object.key).cloned();
+                let growth = known.growth_by(&object);
+                let kept = if before.as_deref() == Some(&object) {
+                    before
+                } else if growth > 0
+                    && let Err(error) = budget.spend(growth)
                 {
                     list.refusal = Some(error);
-                    return;
+                    before
+                } else {
+                    Some(Arc::new(object))
+                };
+                if let Some(object) = kept {
+                    list.is_truncated |= list.objects.put(object).is_none();
                 }
-                let same = known.get(&object.key).filter(|it| ***it == object).cloned();
-                list.is_truncated |= list
-                    .objects
-                    .put(same.unwrap_or_else(|| Arc::new(object)))
-                    .is_none();
             })
             .unwrap_or_default();
             // An unrelated 200 response must not be mistaken for an empty cluster.

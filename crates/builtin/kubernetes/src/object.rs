@@ -234,6 +234,12 @@ impl ObjectSet {
         GrowthBudget::new(self.0.len() * OBJECT_BYTES)
     }
 
+    /// Estimates the memory that `object` takes beyond that of the version in the set, if there is one.
+    pub(crate) fn growth_by(&self, object: &KubeObject) -> usize {
+        let known = self.get(&object.key).map_or(0, |known| known.memory());
+        object.memory().saturating_sub(known)
+    }
+
     pub(crate) fn get(&self, key: &ObjectKey) -> Option<&Arc<KubeObject>> {
         self.0.get(self.search(key).ok()?)
     }

@@ -41,6 +41,8 @@ pub(crate) struct ResourceKindWatcher {
     listing: watch::Sender<WatchSnapshot>,
     /// Whether a watch request has ever succeeded.
     was_allowed: bool,
+    /// Whether an object has not fitted into the memory since the last list began.
+    has_refused: bool,
     /// Reports that there are too many objects.
     reporter: ProblemReporter,
 }
@@ -74,6 +76,7 @@ impl ResourceKindWatcher {
             is_required,
             listing,
             was_allowed: false,
+            has_refused: false,
             reporter: ProblemReporter::new(),
         };
         shared.record_transition(kind, &WatcherState::Absent, &WatcherState::Starting);
@@ -100,9 +103,11 @@ impl ResourceKindWatcher {
             let (failure, watched) = match self.list(reason).await {
                 Ok((path, mut revision)) => {
                     let listed = Instant::now();
-                    loop {
-                        if let Err(failure) = self.watch(&path, &mut revision).await {
-                            break (failure, Some(listed.elapsed()));
+                    match self.watch_until_refusal(&path, &mut revision).await {
+                        Err(failure) => (failure, Some(listed.elapsed())),
+                        Ok(()) => {
+                            reason = "error";
+                            continue;
                         }
                     }
                 }
@@ -126,7 +131,7 @@ impl ResourceKindWatcher {
 
     /// Lists the objects with the first API version that the server supports. Returns its path and
     /// the resource version.
-    async fn list(&self, reason: &str) -> Result<(String, String), ApiRequestError> {
+    async fn list(&mut self, reason: &str) -> Result<(String, String), ApiRequestError> {
         let kind = self.kind;
         let known = self.listing.borrow().objects.clone();
         for version in kind.versions() {
@@ -143,6 +148,7 @@ impl ResourceKindWatcher {
                     "kind appeared"
                 );
             }
+            self.has_refused = false;
             if list.is_truncated || list.refusal.is_some() {
                 self.overflow(list.refusal);
             } else {
@@ -157,6 +163,21 @@ impl ResourceKindWatcher {
             return Ok((path, list.revision));
         }
         Err(ApiRequestError::NotInstalled)
+    }
+
+    /// Watches again and again, until a watch ends while an object is left out for lack of memory. That may
+    /// have been short only for a moment, and only a list brings the object back.
+    async fn watch_until_refusal(
+        &mut self,
+        path: &str,
+        revision: &mut String,
+    ) -> Result<(), ApiRequestError> {
+        loop {
+            self.watch(path, revision).await?;
+            if self.has_refused {
+                return Ok(());
+            }
+        }
     }
 
     /// Applies watch events until the server ends the stream.
@@ -196,7 +217,7 @@ impl ResourceKindWatcher {
     }
 
     /// Applies one watch event, and updates `revision`.
-    fn apply(&self, line: &[u8], revision: &mut String) -> Result<(), ApiRequestError> {
+    fn apply(&mut self, line: &[u8], revision: &mut String) -> Result<(), ApiRequestError> {
         let event =
             json::read(line, self.kind, &self.shared.api.keys, &mut |_| {}).unwrap_or_default();
         let action = event["type"].as_str().unwrap_or_default();
@@ -244,12 +265,12 @@ impl ResourceKindWatcher {
         Ok(())
     }
 
-    /// Fails if an object is new, and does not fit into the memory.
+    /// Fails if an object is new or has grown, and does not fit into the memory.
     fn ensure_room_for(&self, object: &KubeObject) -> Result<(), NotEnoughMemory> {
         let known = &self.listing.borrow().objects;
-        match known.get(&object.key) {
-            Some(_) => Ok(()),
-            None => known.budget().spend(object.memory()),
+        match known.growth_by(object) {
+            0 => Ok(()),
+            growth => known.budget().spend(growth),
         }
     }
 
@@ -321,7 +342,8 @@ impl ResourceKindWatcher {
     }
 
     /// Reports that the limit on objects has been exceeded, or that the memory has caused a `refusal`.
-    fn overflow(&self, refusal: Option<NotEnoughMemory>) {
+    fn overflow(&mut self, refusal: Option<NotEnoughMemory>) {
+        self.has_refused |= refusal.is_some();
         self.shared
             .increment(&self.shared.families.errors, self.kind, "too_many");
         let problem = problems::too_many(self.shared.cluster(), self.kind, refusal);
