@@ -73,6 +73,8 @@ pub(crate) struct ContainerInventory {
     pub(crate) refused_running: Option<MemoryRefusal>,
     /// The first stopped container that did not fit since the last list of all of them began.
     pub(crate) refused_stopped: Option<MemoryRefusal>,
+    /// The first service of the last list that did not fit.
+    pub(crate) refused_service: Option<MemoryRefusal>,
     pub(crate) totals: InventoryTotals,
     clashes: NameClashDetector,
     unused_networks: UnusedNetworks,
@@ -101,6 +103,7 @@ impl ContainerInventory {
             by_network: NetworkIndex::default(),
             refused_running: None,
             refused_stopped: None,
+            refused_service: None,
             totals: InventoryTotals::default(),
             clashes: NameClashDetector::default(),
         }

@@ -18,14 +18,16 @@ use parking_lot::Mutex;
 use portolan_client::read_body;
 use portolan_runtime::Tasks;
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
 use crate::engine::connection::EngineConnection;
 use crate::engine::endpoint::EngineEndpoint;
 use crate::engine::error::EngineError;
-use crate::engine::list_reader::ContainerListReader;
-use crate::engine::{events, image, inspection, lenient, list, relay, swarm};
+use crate::engine::list_reader::ListReader;
+use crate::engine::swarm::SwarmJoin;
+use crate::engine::{events, image, inspection, lenient, list, relay};
 use crate::facts::event::ContainerEvent;
 use crate::facts::image::{ImageDefaults, ImageInspectResult};
 use crate::facts::network::LanNetworks;
@@ -207,11 +209,33 @@ impl EngineClient {
         self,
         target: String,
     ) -> impl Stream<Item = Result<Vec<ContainerFacts>, EngineError>> {
+        self.batches(target)
+            .map_ok(move |summaries| self.convert_list(summaries))
+    }
+
+    /// Requests a list, and returns its entries in batches.
+    fn batches<T: DeserializeOwned>(
+        &self,
+        target: String,
+    ) -> impl Stream<Item = Result<Vec<T>, EngineError>> + use<T> {
         let connection = self.connection.clone();
         stream::once(async move { connection.get(&target).await })
-            .map_ok(|response| ContainerListReader::new(response.into_body()).into_batches())
+            .map_ok(|response| ListReader::new(response.into_body()).into_batches())
             .try_flatten()
-            .map_ok(move |summaries| self.convert_list(summaries))
+    }
+
+    /// Requests a list, and passes each batch of its entries to `add`.
+    async fn for_each_batch<T: DeserializeOwned>(
+        &self,
+        target: &str,
+        mut add: impl FnMut(Vec<T>) -> Result<(), serde_json::Error>,
+    ) -> Result<(), EngineError> {
+        let list = self
+            .batches(target.to_owned())
+            .try_for_each(|batch| ready(add(batch).map_err(EngineError::from)));
+        timeout(LIST_TIMEOUT, list)
+            .await
+            .map_err(|_| EngineError::Timeout)?
     }
 
     /// Lists the containers that have one of the `values` of the filter `name`.
@@ -300,16 +324,24 @@ impl EngineClient {
             .collect())
     }
 
-    /// Lists the Swarm services with their tasks.
-    pub(crate) async fn services(&self) -> Result<Vec<ContainerFacts>, EngineError> {
-        let docker = self.docker();
-        let services = complete(LIST_TIMEOUT, docker.list_services(None), lenient::list).await?;
-        // bollard's model of a task lacks the names of its networks.
-        let tasks = timeout(LIST_TIMEOUT, self.connection.fetch(TASKS))
-            .await
-            .map_err(|_| EngineError::Timeout)??;
-        let nodes = complete(LIST_TIMEOUT, docker.list_nodes(None), lenient::list).await?;
-        Ok(swarm::join(services, &tasks, nodes)?)
+    /// Lists the Swarm services for which `is_kept` is true, with their tasks.
+    pub(crate) async fn services(
+        &self,
+        mut is_kept: impl FnMut(&ContainerFacts) -> bool,
+    ) -> Result<Vec<ContainerFacts>, EngineError> {
+        let mut swarm = SwarmJoin::default();
+        self.for_each_batch("/services", |services| {
+            swarm.add_services(services, &mut is_kept)
+        })
+        .await?;
+        self.for_each_batch("/nodes", |nodes| swarm.add_nodes(nodes))
+            .await?;
+        self.for_each_batch(TASKS, |tasks| {
+            swarm.add_tasks(tasks);
+            Ok(())
+        })
+        .await?;
+        Ok(swarm.finish())
     }
 
     /// Inspects a container. Also returns the error if the request was refused or failed.
@@ -353,10 +385,6 @@ impl EngineClient {
         let response = self.connection.get(&format!("/images/{id}/json")).await?;
         let body = read_body(response.into_body(), MAX_IMAGE_SIZE).await?;
         Ok(image::parse(&body)?)
-    }
-
-    fn docker(&self) -> Docker {
-        self.docker_on(self.connection.clone(), Ok)
     }
 
     /// Returns a bollard client for responses that are read in one piece, and pass through `adapt`.

@@ -1,19 +1,18 @@
-//! Reads the response to `/containers/json` in batches, so that a long list is never in memory as a
+//! Reads a list of containers, services or tasks in batches, so that a long one is never in memory as a
 //! whole.
 
-use bollard::models::ContainerSummary;
 use futures_util::{Stream, stream};
 use http_body_util::BodyExt as _;
 use hyper::body::{Body, Bytes};
 use portolan_client::HttpError;
-use serde::de::{Error as _, IgnoredAny};
+use serde::de::{DeserializeOwned, Error as _, IgnoredAny};
 
 use crate::engine::connection::MAX_RESPONSE_SIZE;
 use crate::engine::error::EngineError;
 use crate::engine::lenient;
 
 /// A reader of the entries of one list.
-pub(crate) struct ContainerListReader<B> {
+pub(crate) struct ListReader<B> {
     /// The rest of the response, or `None` once all of it has arrived.
     body: Option<B>,
     /// The text that has arrived, and has not been decoded.
@@ -29,7 +28,7 @@ const BATCH_SIZE: usize = 128 << 10;
 /// Maximum size of an entry in octets. An entry contains all labels of its container.
 const MAX_ENTRY_SIZE: usize = 16 << 20;
 
-impl<B> ContainerListReader<B>
+impl<B> ListReader<B>
 where
     B: Body<Data = Bytes, Error: Into<HttpError>> + Unpin,
 {
@@ -43,17 +42,17 @@ where
     }
 
     /// Returns the entries in batches. The stream ends with an error if the response is too large, is
-    /// cut off, or is not a list of containers.
-    pub(crate) fn into_batches(
+    /// cut off, or is not a list of `T`.
+    pub(crate) fn into_batches<T: DeserializeOwned>(
         self,
-    ) -> impl Stream<Item = Result<Vec<ContainerSummary>, EngineError>> {
+    ) -> impl Stream<Item = Result<Vec<T>, EngineError>> {
         stream::try_unfold(self, |mut reader| async move {
             let batch = reader.next_batch().await?;
             Ok(batch.map(|batch| (batch, reader)))
         })
     }
 
-    async fn next_batch(&mut self) -> Result<Option<Vec<ContainerSummary>>, EngineError> {
+    async fn next_batch<T: DeserializeOwned>(&mut self) -> Result<Option<Vec<T>>, EngineError> {
         while self.body.is_some() {
             if self.buffer.len() > MAX_ENTRY_SIZE {
                 return Err(HttpError::BodyTooLarge(MAX_ENTRY_SIZE).into());
@@ -69,7 +68,7 @@ where
         match (self.has_entries, &self.buffer[..]) {
             // Go encodes an empty list as `null`.
             (true, b"]") | (false, b"[]" | b"null") => Ok(None),
-            _ => Err(serde_json::Error::custom("expected a complete list of containers").into()),
+            _ => Err(serde_json::Error::custom("expected a complete list").into()),
         }
     }
 
@@ -93,7 +92,7 @@ where
     }
 
     /// Decodes the complete entries in the buffer, and removes their text.
-    fn take_entries(&mut self) -> Result<Vec<ContainerSummary>, serde_json::Error> {
+    fn take_entries<T: DeserializeOwned>(&mut self) -> Result<Vec<T>, serde_json::Error> {
         let mut entries = Vec::new();
         let mut rest = &self.buffer[..];
         while let Some((entry, after)) = self.split_entry(rest) {
@@ -115,12 +114,13 @@ where
     }
 }
 
-fn decode(entry: &[u8]) -> Result<ContainerSummary, serde_json::Error> {
+fn decode<T: DeserializeOwned>(entry: &[u8]) -> Result<T, serde_json::Error> {
     serde_json::from_slice(entry).or_else(|_| lenient::object(&String::from_utf8_lossy(entry)))
 }
 
 #[cfg(test)]
 mod tests {
+    use bollard::models::ContainerSummary;
     use http_body_util::StreamBody;
     use hyper::body::Frame;
     use serde_json::{Value, json};
@@ -133,9 +133,9 @@ mod tests {
             .as_bytes()
             .chunks(frame_size)
             .map(|chunk| Ok::<_, HttpError>(Frame::data(Bytes::copy_from_slice(chunk))));
-        let mut reader = ContainerListReader::new(StreamBody::new(stream::iter(frames)));
+        let mut reader = ListReader::new(StreamBody::new(stream::iter(frames)));
         let mut batches = Vec::new();
-        while let Some(batch) = reader.next_batch().await? {
+        while let Some(batch) = reader.next_batch::<ContainerSummary>().await? {
             batches.push(batch.into_iter().filter_map(|entry| entry.id).collect());
         }
         Ok(batches)

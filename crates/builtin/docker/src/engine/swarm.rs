@@ -7,6 +7,7 @@
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
 
 use bollard::models::{EndpointPortConfigPublishModeEnum, Node, NodeState, Service};
 use serde::Deserialize;
@@ -14,14 +15,24 @@ use serde::de::Error as _;
 
 use crate::facts::image::ContainerImage;
 use crate::facts::network::ContainerNetworks;
-use crate::facts::{ContainerFacts, HealthStatus, ProcessState, ServiceFacts, bounded_labels};
+use crate::facts::{
+    ContainerFacts, ContainerId, HealthStatus, ProcessState, ServiceFacts, bounded_labels,
+};
 use crate::naming::pattern::project;
+
+/// The services of a swarm, while its lists are read in batches.
+#[derive(Default)]
+pub(crate) struct SwarmJoin {
+    services: BTreeMap<ContainerId, ContainerFacts>,
+    /// The address of each node that is not down, by its ID.
+    live_nodes: BTreeMap<String, Option<IpAddr>>,
+}
 
 /// The relevant fields of a Swarm task. bollard's model expects the task's networks in the format of
 /// `/networks`, and so loses their names.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
-struct TaskJson {
+pub(crate) struct TaskJson {
     #[serde(default, rename = "ServiceID")]
     service: String,
     #[serde(default, rename = "NodeID")]
@@ -59,47 +70,59 @@ struct NetworkSpecJson {
     ingress: bool,
 }
 
-/// Joins the services and nodes with the response to `/tasks`. They are not one atomic snapshot, so
-/// tasks of unknown services or nodes are skipped.
-///
-/// # Errors
-///
-/// Fails if `tasks` is not the expected JSON list, or if a service or node has no ID.
-pub(crate) fn join(
-    services: Vec<Service>,
-    tasks: &[u8],
-    nodes: Vec<Node>,
-) -> Result<Vec<ContainerFacts>, serde_json::Error> {
-    let required = |id: Option<String>| id.ok_or_else(|| serde_json::Error::missing_field("ID"));
-    let mut services_by_id = BTreeMap::new();
-    for mut service in services {
-        let id = required(service.id.take())?;
-        services_by_id.insert(id.clone(), convert(id, service));
+impl SwarmJoin {
+    /// Adds the services for which `is_kept` is true. Fails if one has no ID.
+    pub(crate) fn add_services(
+        &mut self,
+        services: Vec<Service>,
+        mut is_kept: impl FnMut(&ContainerFacts) -> bool,
+    ) -> Result<(), serde_json::Error> {
+        for mut service in services {
+            let facts = convert(required(service.id.take())?, service);
+            if is_kept(&facts) {
+                self.services.insert(Arc::clone(&facts.id), facts);
+            }
+        }
+        Ok(())
     }
 
-    let mut live_nodes = BTreeMap::new();
-    for node in nodes {
-        let address = node_address(&node);
-        // The tasks of a node that is down are listed as running until they are replaced.
-        if node.status.and_then(|status| status.state) != Some(NodeState::DOWN) {
-            live_nodes.insert(required(node.id)?, address);
+    /// Adds nodes. Fails if one has no ID.
+    pub(crate) fn add_nodes(&mut self, nodes: Vec<Node>) -> Result<(), serde_json::Error> {
+        for node in nodes {
+            let address = node_address(&node);
+            // The tasks of a node that is down are listed as running until they are replaced.
+            if node.status.and_then(|status| status.state) != Some(NodeState::DOWN) {
+                self.live_nodes.insert(required(node.id)?, address);
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds tasks, after all services and nodes. The lists are not one atomic snapshot, so tasks of unknown
+    /// services or nodes are skipped.
+    pub(crate) fn add_tasks(&mut self, tasks: Vec<TaskJson>) {
+        for task in tasks {
+            let Some(service) = self.services.get_mut(task.service.as_str()) else {
+                continue;
+            };
+            match self.live_nodes.get(&task.node) {
+                Some(node) if task.status.state == "running" => add_task(service, task, *node),
+                // Its node is down or unknown.
+                None if !task.node.is_empty() => {}
+                // Swarm still wants this task, so it will start it or replace it.
+                _ if !service.is_running() => service.process = ProcessState::Created,
+                _ => {}
+            }
         }
     }
 
-    for task in serde_json::from_slice::<Option<Vec<TaskJson>>>(tasks)?.unwrap_or_default() {
-        let Some(service) = services_by_id.get_mut(&task.service) else {
-            continue;
-        };
-        match live_nodes.get(&task.node) {
-            Some(node) if task.status.state == "running" => add_task(service, task, *node),
-            // Its node is down or unknown.
-            None if !task.node.is_empty() => {}
-            // Swarm still wants this task, so it will start it or replace it.
-            _ if !service.is_running() => service.process = ProcessState::Created,
-            _ => {}
-        }
+    pub(crate) fn finish(self) -> Vec<ContainerFacts> {
+        self.services.into_values().collect()
     }
-    Ok(services_by_id.into_values().collect())
+}
+
+fn required(id: Option<String>) -> Result<String, serde_json::Error> {
+    id.ok_or_else(|| serde_json::Error::missing_field("ID"))
 }
 
 /// Converts a service, without its tasks.
@@ -160,6 +183,20 @@ fn node_address(node: &Node) -> Option<IpAddr> {
         .into_iter()
         .flatten()
         .find(|address| !address.is_unspecified() && !address.is_loopback())
+}
+
+/// Joins whole lists. `tasks` is the response to `/tasks`.
+#[cfg(test)]
+pub(crate) fn join(
+    services: Vec<Service>,
+    tasks: &[u8],
+    nodes: Vec<Node>,
+) -> Result<Vec<ContainerFacts>, serde_json::Error> {
+    let mut swarm = SwarmJoin::default();
+    swarm.add_services(services, |_| true)?;
+    swarm.add_nodes(nodes)?;
+    swarm.add_tasks(serde_json::from_slice(tasks)?);
+    Ok(swarm.finish())
 }
 
 #[cfg(test)]

@@ -20,7 +20,7 @@ pub(crate) struct MemoryRefusal {
     pub(crate) error: NotEnoughMemory,
 }
 
-/// The filter for one list of running containers, which it reads piece by piece.
+/// The filter for one list of running containers or of services, which it reads piece by piece.
 #[derive(Debug)]
 pub(crate) struct ListAdmission {
     known: HashSet<ContainerId>,
@@ -94,15 +94,17 @@ impl AdmissionStep {
 impl ContainerInventory {
     /// Returns the filter for a list of running containers that is about to be requested.
     pub(crate) fn list_admission(&self) -> ListAdmission {
-        // A reload has made sure of the room for the containers that it has inherited.
-        let is_known = |verdict: &Verdict| {
-            verdict.facts.is_some()
-                || verdict.is_inherited() && !verdict.hold().is_some_and(Hold::is_stored)
-        };
         ListAdmission {
-            known: self.ids_where(is_known).into_iter().collect(),
+            known: self.ids_where(Verdict::is_admitted).into_iter().collect(),
             step: self.admission_step(),
         }
+    }
+
+    /// Returns the filter for a list of services that is about to be requested.
+    pub(crate) fn service_admission(&self) -> ListAdmission {
+        let mut admission = self.list_admission();
+        admission.step.config = Arc::new(self.service_config.clone());
+        admission
     }
 
     /// Returns whether to apply an event. Only one that would add a container may be left out.
@@ -161,6 +163,14 @@ impl ContainerInventory {
 }
 
 impl Verdict {
+    fn is_admitted(&self) -> bool {
+        if self.facts.is_some() {
+            return true;
+        }
+        // A reload has made sure of the room for the containers that it has inherited.
+        self.is_inherited() && !self.hold().is_some_and(Hold::is_stored)
+    }
+
     /// Estimates the most memory that a container takes, or returns zero if the engine knows none.
     pub(crate) fn memory(&self) -> usize {
         let name_count = self

@@ -83,10 +83,11 @@ impl ContainerInventory {
             .iter()
             .take(MAX_FAULTY)
             .filter_map(|id| self.verdicts.get(id));
-        let refused = self
+        let retried = self
             .refused_running
             .as_ref()
-            .or(self.refused_stopped.as_ref());
+            .or(self.refused_service.as_ref());
+        let refused = retried.or(self.refused_stopped.as_ref());
         let ignored = self.mirror.first_ignored.iter();
         faulty
             .flat_map(|verdict| of_workload(verdict))
@@ -98,7 +99,7 @@ impl ContainerInventory {
             .chain(refused.map(|refusal| ContainerProblem::NoMemory {
                 name: Arc::clone(&refusal.name),
                 limit_mib: refusal.error.limit_mib,
-                is_stopped: self.refused_running.is_none(),
+                is_stopped: retried.is_none(),
             }))
             .chain(self.clashes.faults().cloned())
             .collect()

@@ -93,6 +93,7 @@ impl EngineWatcher {
                 .min();
             let reads_services = self.config.settings.swarm && self.sync.was_synced;
             let reads_stopped = self.is_ready_for_stopped(&requests.stopped);
+            let admission = || self.inventory.service_admission();
             tokio::select! {
                 biased;
                 () = self.tasks.cancelled() => return Err(EngineDisconnectReason::Stopped),
@@ -122,7 +123,7 @@ impl EngineWatcher {
                     self.on_list(list, requests).await?;
                     *socket_watch = None;
                 }
-                list = requests.services.next(&client), if reads_services => {
+                list = requests.services.next(&client, admission), if reads_services => {
                     let actions = self.on_services(list, &mut requests.services);
                     self.apply_actions(actions, requests).await?;
                 }

@@ -13,19 +13,28 @@ use crate::engine::client::EngineClient;
 use crate::engine::error::EngineError;
 use crate::facts::ContainerFacts;
 use crate::facts::event::{ContainerEvent, ContainerEventAction};
+use crate::inventory::admission::{ListAdmission, MemoryRefusal};
 use crate::naming::pattern::is_task;
 
 /// The scheduler of requests for the Swarm service list on one engine connection. Only one request
 /// is in flight at a time.
 pub(crate) struct ServiceListScheduler {
     /// The request in flight.
-    pending: Option<BoxFuture<'static, Result<Vec<ContainerFacts>, EngineError>>>,
+    pending: Option<BoxFuture<'static, Result<ServiceList, EngineError>>>,
     /// The time of the next request.
     due: Instant,
     /// The time of the last change.
     changed_at: Instant,
     /// The outcome of the last request.
     outcome: Option<ServiceListOutcome>,
+}
+
+/// The services of a swarm.
+#[derive(Default)]
+pub(crate) struct ServiceList {
+    pub(crate) services: Vec<ContainerFacts>,
+    /// The first of the services that were left out.
+    pub(crate) refusal: Option<MemoryRefusal>,
 }
 
 /// The outcome of a request for the list of Swarm services.
@@ -107,13 +116,19 @@ impl ServiceListScheduler {
     pub(crate) async fn next(
         &mut self,
         client: &EngineClient,
-    ) -> Result<Vec<ContainerFacts>, EngineError> {
+        admission: impl FnOnce() -> ListAdmission,
+    ) -> Result<ServiceList, EngineError> {
         if self.pending.is_none() {
             sleep_until(Some(self.due)).await;
         }
         let pending = self.pending.get_or_insert_with(|| {
             let client = client.clone();
-            Box::pin(async move { client.services().await })
+            let mut admission = admission();
+            Box::pin(async move {
+                let services = client.services(|facts| admission.admits(facts)).await?;
+                let refusal = admission.into_refusal();
+                Ok(ServiceList { services, refusal })
+            })
         });
         let list = pending.await;
         self.pending = None;

@@ -3,8 +3,9 @@
 use portolan_runtime::clock::now;
 
 use crate::engine::error::EngineError;
-use crate::engine::requests::service_lists::{ServiceListOutcome, ServiceListScheduler};
-use crate::facts::ContainerFacts;
+use crate::engine::requests::service_lists::{
+    ServiceList, ServiceListOutcome, ServiceListScheduler,
+};
 use crate::inventory::actions::ContainerInventoryActions;
 use crate::reports::problems::{
     PLUGIN, SWARM_FAILS, {self},
@@ -16,12 +17,12 @@ impl EngineWatcher {
     /// manager has no services; after any other error, the known services stay.
     pub(super) fn on_services(
         &mut self,
-        list: Result<Vec<ContainerFacts>, EngineError>,
+        list: Result<ServiceList, EngineError>,
         lists: &mut ServiceListScheduler,
     ) -> ContainerInventoryActions {
-        let (services, error) = match list {
-            Ok(services) => (services, None),
-            Err(error) => (Vec::new(), Some(error)),
+        let (list, error) = match list {
+            Ok(list) => (list, None),
+            Err(error) => (ServiceList::default(), Some(error)),
         };
         let outcome = ServiceListOutcome::from_error(error.as_ref());
         let mut actions = ContainerInventoryActions::default();
@@ -30,7 +31,9 @@ impl EngineWatcher {
             ServiceListOutcome::Listed | ServiceListOutcome::NotManager
         );
         if is_known {
-            actions = self.inventory.handle_services(services, now());
+            let earlier = std::mem::replace(&mut self.inventory.refused_service, list.refusal);
+            actions = self.inventory.handle_services(list.services, now());
+            actions.has_changed |= earlier.is_some() != self.inventory.refused_service.is_some();
         } else {
             self.sink.count_error();
             // The source stays incomplete without the services, or publishers would remove their records.
