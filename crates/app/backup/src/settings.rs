@@ -174,11 +174,7 @@ impl RestoredSettings {
         current: &SettingsSnapshot,
     ) -> Result<(), NotEnoughMemory> {
         let household = Household::of(current, now());
-        let known: HashSet<_> = household
-            .rules()
-            .iter()
-            .filter_map(|rule| rule.names.expression())
-            .collect();
+        let known: HashSet<_> = household.expressions().collect();
         let added = self
             .expressions
             .iter()

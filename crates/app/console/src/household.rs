@@ -1,11 +1,14 @@
 //! Stores changes of the household, and reports the changes that have lost to later ones.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 
 use portolan_admin::error::{RequestError, failure};
 use portolan_household::change::Draft;
-use portolan_household::{ChangeError, Household, Moment};
+use portolan_household::expression::Expression;
+use portolan_household::{ChangeError, ChangeErrorKind, Household, Moment};
 use portolan_inspection::text::count;
+use portolan_memory::GrowthBudget;
 use portolan_problems::{Problem, ProblemKind, ProblemReporter};
 use portolan_runtime::clock::now;
 use portolan_state::{SettingsError, SharedSettings};
@@ -25,7 +28,12 @@ where
 {
     let update = settings.update(author, |settings, edits| {
         let now = Moment::now();
-        let changed = Household::of(settings, now.instant).change(now, request)?;
+        let before = Household::of(settings, now.instant);
+        let changed = before.change(now, |draft| {
+            let report = request(draft)?;
+            ensure_room_for_expressions(&before, draft.household())?;
+            Ok::<_, E>(report)
+        })?;
         changed
             .edits
             .into_iter()
@@ -33,6 +41,31 @@ where
         Ok(changed.report)
     });
     update.await
+}
+
+/// Fails if a change adds regular expressions that do not fit into the memory, and so would have no effect.
+fn ensure_room_for_expressions(before: &Household, after: &Household) -> Result<(), ChangeError> {
+    let known: HashSet<_> = before.expressions().collect();
+    let added: usize = after
+        .expressions()
+        .filter(|expression| !known.contains(expression))
+        .map(Expression::memory)
+        .sum();
+    if added == 0 {
+        return Ok(());
+    }
+    let held = known.into_iter().map(Expression::memory).sum();
+    GrowthBudget::new(held)
+        .check_addition(added)
+        .map_err(|error| ChangeError {
+            kind: ChangeErrorKind::Full,
+            cause: format!(
+                "there is not enough memory for another regular expression: raise the memory \
+                 limit of {} MiB, or remove some",
+                error.limit_mib
+            ),
+            remedy: None,
+        })
 }
 
 /// A failed change of the household, as the error of a request.

@@ -67,6 +67,15 @@ impl GrowthBudget {
         Ok(())
     }
 
+    /// Checks that a later step can [`spend`](Self::spend) `bytes`, whether or not it measures the memory.
+    ///
+    /// # Errors
+    ///
+    /// Fails if it does not fit.
+    pub fn check_addition(&self, bytes: usize) -> Result<(), NotEnoughMemory> {
+        Usage::measure(MemoryLimit::of_cgroup(), 0).check(bytes as u64 + self.held / 2, 0)
+    }
+
     /// Leaves the memory to other loads, because none of the additions will be made.
     pub fn give_up(self) {
         take_back_spent(self.spent);

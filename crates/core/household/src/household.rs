@@ -10,6 +10,7 @@ use portolan_state::{ActiveSetting, SettingsSnapshot};
 
 use crate::client::Client;
 use crate::exception::OfflineException;
+use crate::expression::Expression;
 use crate::group::{Group, GroupOverride, default_name};
 use crate::list::List;
 use crate::merge::LOST_PREFIX;
@@ -154,6 +155,11 @@ impl Household {
     /// Returns the rules.
     pub fn rules(&self) -> &[Arc<Stored<Rule>>] {
         &self.rules
+    }
+
+    /// Iterates over the regular expressions of the rules.
+    pub fn expressions(&self) -> impl Iterator<Item = &Expression> {
+        self.rules.iter().filter_map(|rule| rule.names.expression())
     }
 
     /// Returns the pauses.

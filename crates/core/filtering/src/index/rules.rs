@@ -119,8 +119,8 @@ impl RuleIndex {
                 rest.get(index)
                     .is_none_or(|(next, _)| known_starts.contains(next.pattern()))
             };
-            let expressions;
-            (expressions, rest) = rest.split_at(next_set_len(rest.len(), starts_set));
+            let (expressions, later) = rest.split_at(next_set_len(rest.len(), starts_set));
+            rest = later;
             let patterns = || {
                 expressions
                     .iter()
