@@ -131,6 +131,24 @@ fn a_later_page_has_the_records_that_were_added_since_the_first() -> anyhow::Res
 }
 
 #[test]
+fn a_change_between_two_pages_does_not_make_the_next_one_read_all_records() -> anyhow::Result<()> {
+    let state = TempDir::new()?;
+    let server = start(&state, 20)?;
+    let before = page(&server, "records?limit=3&after=example.net.")?;
+    let record = r#"{"ttl": 60, "values": ["192.0.2.1"]}"#;
+    send(
+        &server,
+        HttpRequest::new("PUT", "/api/v1/records/new.example.net/A").body(record),
+    )?;
+    let next = before["next"].as_str().context("no next page")?;
+    let continued = page(&server, &format!("records?limit=3&after={next}"))?;
+    // Only reading all records would have counted the new one.
+    ensure!(continued["total"] == before["total"]);
+    ensure!(page(&server, "records?limit=3")?["total"] != before["total"]);
+    Ok(())
+}
+
+#[test]
 fn the_command_prints_all_pages_under_one_heading() -> anyhow::Result<()> {
     let state = TempDir::new()?;
     let server = start(&state, 1_200)?;

@@ -68,7 +68,7 @@ impl RecordList {
     }
 
     /// Returns the page of records that match `filter`. The first page reads all records, to count
-    /// them. The second one does so to sort their names, which later pages use until a record changes.
+    /// them. The second one does so to sort their names, which the later pages use.
     pub async fn page(&self, filter: RecordFilter) -> ListPage<RecordItem> {
         let id = ListingId::new(self.version().await, &filter);
         let sources = RecordSources {
@@ -77,19 +77,30 @@ impl RecordList {
             plugins: self.plugins.clone(),
             host: self.view.host(),
         };
-        let page = match self.open.get(&id) {
-            Some(listing) => scan::run(move || sources.known_page(&listing, &filter))
-                .await
-                .ok(),
-            None => self.scan_for_page(id.clone(), sources, filter).await,
+        let page = match self.open.get(&id, filter.after.as_ref()) {
+            Some(listing) => self.continue_listing(listing, sources, filter).await,
+            None => self.scan_for_page(id, sources, filter).await,
         };
         // The page is missing only while the server stops.
-        let page =
-            page.unwrap_or_else(|| RecordPageBuilder::new(&RecordFilter::default()).finish());
+        page.unwrap_or_else(|| RecordPageBuilder::new(&RecordFilter::default()).finish())
+    }
+
+    async fn continue_listing(
+        &self,
+        listing: Arc<OpenListing>,
+        sources: RecordSources,
+        filter: RecordFilter,
+    ) -> Option<ListPage<RecordItem>> {
+        let rows = self.view.list_rows().await?;
+        let known = Arc::clone(&listing);
+        let page = scan::run(move || sources.known_page(&known, &rows, &filter))
+            .await
+            .ok()?;
+        listing.position.lock().clone_from(&page.next);
         if page.next.is_none() {
-            self.open.remove(&id);
+            self.open.remove(&listing.id);
         }
-        page
+        Some(page)
     }
 
     async fn scan_for_page(
@@ -108,7 +119,7 @@ impl RecordList {
             let listing = match collector {
                 Some(collector) if page.next.is_some() => Some(OpenListing {
                     id,
-                    rows,
+                    position: page.next.clone().into(),
                     names: collector.into_sorted(),
                     total: page.total,
                 }),
@@ -135,11 +146,16 @@ struct RecordSources {
 
 impl RecordSources {
     /// Returns a page of a listing whose names are known.
-    fn known_page(&self, listing: &OpenListing, filter: &RecordFilter) -> ListPage<RecordItem> {
+    fn known_page(
+        &self,
+        listing: &OpenListing,
+        rows: &TableRecordListing,
+        filter: &RecordFilter,
+    ) -> ListPage<RecordItem> {
         let names = listing.names.page(filter);
         let mut records = RecordPageBuilder::new(filter);
         records.known_names = Some(&names);
-        self.offer(&listing.rows, &mut records);
+        self.offer(rows, &mut records);
         ListPage {
             items: records.finish().items,
             total: listing.total,

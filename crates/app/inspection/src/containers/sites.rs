@@ -104,7 +104,7 @@ fn read_sites(
             owner: &name,
             all: &all,
         };
-        // After a site has moved to another line, the rows of the old one are held for a moment.
+        // A removed site is held for a moment, and is not listed.
         let current = all
             .iter()
             .zip(of_rows)

@@ -10,7 +10,6 @@ use parking_lot::Mutex;
 use portolan_memory::{GrowthBudget, NotEnoughMemory};
 use portolan_proto::Name;
 use portolan_runtime::Tasks;
-use portolan_table::TableRecordListing;
 
 use super::filter::RecordFilter;
 use super::sort_key::{name_of, sort_key, zone_prefixes};
@@ -22,11 +21,13 @@ pub struct OpenListings {
     tasks: Tasks,
 }
 
-/// The names that match a filter in one version of the records.
+/// The names that match a filter in one version of the records. A client that goes on from page to page keeps
+/// them when the records change. Each page would otherwise read all records of a busy server.
 #[derive(Debug)]
 pub(super) struct OpenListing {
     pub(super) id: ListingId,
-    pub(super) rows: TableRecordListing,
+    /// The name after which the next page starts.
+    pub(super) position: Mutex<Option<String>>,
     pub(super) names: SortedNames,
     /// The number of matching records.
     pub(super) total: usize,
@@ -34,7 +35,10 @@ pub(super) struct OpenListing {
 
 /// The version of the records, and a filter without its page.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct ListingId(String, RecordFilter);
+pub(super) struct ListingId {
+    version: String,
+    filter: RecordFilter,
+}
 
 /// The sort keys of names, in the order in which they were found.
 #[derive(Debug, Default)]
@@ -71,19 +75,28 @@ impl OpenListings {
         }
     }
 
-    pub(super) fn get(&self, id: &ListingId) -> Option<Arc<OpenListing>> {
-        self.open
-            .lock()
+    /// Returns the listing for the page that starts `after` a name. One of an earlier version must have stopped
+    /// there. Any other request ends it, so that a client sees all names that existed at its first page.
+    pub(super) fn get(&self, id: &ListingId, after: Option<&Name>) -> Option<Arc<OpenListing>> {
+        let mut open = self.open.lock();
+        let index = open
             .iter()
-            .find(|listing| listing.id == *id)
-            .cloned()
+            .position(|listing| listing.id.filter == id.filter)?;
+        let listing = Arc::clone(open.get(index)?);
+        let is_continued =
+            after.is_some_and(|after| *listing.position.lock() == Some(after.to_string()));
+        if listing.id == *id || is_continued {
+            return Some(listing);
+        }
+        open.remove(index);
+        None
     }
 
-    /// Adds a listing, in the place of those of earlier versions.
+    /// Adds a listing, in the place of any with the same filter.
     pub(super) fn add(&self, listing: OpenListing) {
         let id = listing.id.clone();
         let mut open = self.open.lock();
-        open.retain(|other| other.id.0 == id.0);
+        open.retain(|other| other.id.filter != id.filter);
         if open.len() == MAX_OPEN_LISTINGS {
             open.pop_front();
         }
@@ -107,7 +120,7 @@ impl ListingId {
             limit: 0,
             ..filter.clone()
         };
-        Self(version, filter)
+        Self { version, filter }
     }
 }
 
