@@ -1,7 +1,7 @@
 //! Collects the sites below one configured path, and the places whose names cannot be served.
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -191,5 +191,7 @@ pub(crate) fn is_localhost(name: &Name) -> bool {
 /// Returns whether a host is neither an address, nor a word such as `_` or `*`, which people write for a site
 /// without a name.
 fn is_meant_as_name(host: &str) -> bool {
-    host.contains(char::is_alphanumeric) && host.trim_matches(['[', ']']).parse::<IpAddr>().is_err()
+    let is_address = host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
+        || host.parse::<SocketAddr>().is_ok();
+    host.contains(char::is_alphanumeric) && !is_address
 }

@@ -3,6 +3,8 @@
 mod lexer;
 mod syntax;
 
+use std::collections::HashSet;
+use std::path::Path;
 use std::sync::Arc;
 
 use portolan_table::SitePort;
@@ -45,6 +47,12 @@ const MAX_STEPS: usize = 1_000_000;
 /// fault that they are outside of the configured paths.
 const IGNORED_INCLUDE_PREFIXES: [&str; 2] = ["/etc/letsencrypt/", "/data/custom_nginx/server_"];
 
+/// The official image fills in the variables of these files, and writes them to `conf.d`.
+const TEMPLATES: &str = "templates/*.conf.template";
+
+/// Variables that people write for a site without a name. They are not replaced in `server_name`.
+const REQUEST_VARIABLES: [&str; 3] = ["$host", "$http_host", "$server_addr"];
+
 /// Adds the sites of a configuration to `findings`.
 pub(crate) fn find_sites<'t>(
     tree: &'t ConfigTree,
@@ -66,10 +74,10 @@ pub(crate) fn find_sites<'t>(
 impl<'t> NginxWalk<'_, 't> {
     /// Reads the files that match `pattern`, as part of `server` or else of `http`.
     fn include(&mut self, pattern: &str, place: &Place, mut server: Option<&mut ServerBlock<'t>>) {
-        if IGNORED_INCLUDE_PREFIXES
+        let is_ignored = IGNORED_INCLUDE_PREFIXES
             .iter()
-            .any(|known| pattern.starts_with(known))
-        {
+            .any(|known| pattern.starts_with(known));
+        if is_ignored || pattern.ends_with("/mime.types") {
             return;
         }
         let listing = self.findings.include(self.layout.pattern(pattern));
@@ -81,7 +89,33 @@ impl<'t> NginxWalk<'_, 't> {
                 None => self.findings.omit(cause, place.clone()),
             }
         }
-        for path in &listing.files {
+        self.read_files(&listing.files, place, server.as_deref_mut());
+        if server.is_none() && self.steps_left > 0 && pattern.ends_with("conf.d/*.conf") {
+            self.include_templates(&listing.files, place);
+        }
+    }
+
+    /// Reads the templates whose results are not among `rendered`, because they exist only in the container.
+    fn include_templates(&mut self, rendered: &[Arc<str>], place: &Place) {
+        let templates = &self.findings.include(self.layout.pattern(TEMPLATES)).files;
+        self.steps_left = self.steps_left.saturating_sub(templates.len());
+        let rendered: HashSet<_> = rendered
+            .iter()
+            .map(|file| Path::new(&**file).file_name())
+            .collect();
+        let unrendered = templates
+            .iter()
+            .filter(|file| !rendered.contains(&Path::new(&***file).file_stem()));
+        self.read_files(unrendered, place, None);
+    }
+
+    fn read_files(
+        &mut self,
+        files: impl IntoIterator<Item = &'t Arc<str>>,
+        place: &Place,
+        mut server: Option<&mut ServerBlock<'t>>,
+    ) {
+        for path in files {
             if self.steps_left == 0 || self.open_files.len() == MAX_DEPTH {
                 self.findings.omit(OmissionCause::TooComplex, place.clone());
                 return;
@@ -156,12 +190,27 @@ fn hosts_of(argument: &str, tree: &ConfigTree) -> Result<Vec<String>, OmissionCa
     if argument.starts_with('~') {
         return Err(OmissionCause::Expression);
     }
-    let name = with_variables(argument, &tree.variables)?;
+    if REQUEST_VARIABLES.contains(&argument) {
+        return Ok(Vec::new());
+    }
+    if !argument.contains('$') {
+        return complete(argument, tree);
+    }
+    // The variable of a template may stand for several arguments.
+    let mut hosts = Vec::new();
+    for name in with_variables(argument, &tree.variables)?.split_whitespace() {
+        hosts.extend(complete(name, tree)?);
+    }
+    Ok(hosts)
+}
+
+/// Returns the hosts of a name that may start with `.` or end with `.*`.
+fn complete(name: &str, tree: &ConfigTree) -> Result<Vec<String>, OmissionCause> {
     if let Some(domain) = name.strip_prefix('.') {
         return Ok(vec![domain.to_owned(), format!("*.{domain}")]);
     }
     let Some(start) = name.strip_suffix(".*") else {
-        return Ok(vec![name]);
+        return Ok(vec![name.to_owned()]);
     };
     if tree.domains.is_empty() {
         return Err(OmissionCause::NoDomain);

@@ -87,6 +87,8 @@ impl Parser<'_> {
                 return Err(SyntaxErrorKind::TooManyWords.at(line));
             }
             match token {
+                // In a template, this stands for whole directives.
+                Token::Word([b'$', b'{', .., b'}']) if words.is_empty() => {}
                 Token::Word(word) => {
                     words.push((word, line));
                     continue;

@@ -14,6 +14,7 @@ async fn each_form_of_server_name_gives_its_names() {
         ("nas", "nas"),
         ("bücher.example.org", "xn--bcher-kva"),
         ("_ '' -- localhost a.localhost 192.0.2.1 [::1]", ""),
+        ("$host $server_addr 192.0.2.1:8080", ""),
         ("a.example.org ~^b", "a Expression@a.conf:1"),
         ("wiki.*", "NoDomain@a.conf:1"),
         ("a$", "Placeholder@a.conf:1"),
@@ -40,6 +41,24 @@ async fn domains_and_variables_complete_names() {
             .insert(name.to_owned(), value.to_owned());
     }
     assert_eq!(fixture.summary().await, "a nas wiki wiki.example.net");
+}
+
+#[tokio::test]
+async fn templates_count_wherever_conf_d_is_included_unless_their_result_is_there() {
+    let main = "http { include /opt/nginx/mime.types; include /etc/nginx/conf.d/*.conf; }";
+    let template = "server {\n${EXTRA}\nserver_name ${HOSTS};\n${MORE}\n}\n";
+    let mut fixture = ProxyFixture::new(&[
+        ("nginx.conf", main),
+        ("templates/a.conf.template", template),
+        (
+            "templates/c.conf.template",
+            "server { server_name ${UNKNOWN}; }",
+        ),
+        ("conf.d/c.conf", "server { server_name c.example.org; }"),
+    ]);
+    let hosts = "a.example.org b.example.org".to_owned();
+    fixture.settings.variables.insert("HOSTS".to_owned(), hosts);
+    assert_eq!(fixture.summary().await, "a b c");
 }
 
 #[tokio::test]
