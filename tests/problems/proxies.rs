@@ -5,9 +5,10 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::time::UNIX_EPOCH;
 
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
 use portolan_testkit::program::require_root;
+use portolan_testkit::wait::eventually;
 use tempfile::TempDir;
 
 use super::files::{await_healthy, corefile, serve, write};
@@ -101,6 +102,36 @@ fn a_file_that_only_root_can_read_is_reported_after_the_switch_of_users() -> any
     fs::File::open(&file)?.set_modified(UNIX_EPOCH)?;
     let site = serve_unprivileged(directory.path())?;
     await_raised(&site, "file_unreadable", "Caddyfile").map(drop)
+}
+
+#[test]
+#[ignore = "needs root"]
+fn a_private_subdirectory_leaves_the_other_sites_their_names() -> anyhow::Result<()> {
+    require_root()?;
+    let routers = "http:\n  routers:\n    a:\n      rule: Host(`wiki.example.org`)\n";
+    for files in [
+        [("Caddyfile", "import */site\n"), ("wiki/site", SITE)],
+        [("traefik.yml", "log: {}\n"), ("wiki/routers.yml", routers)],
+    ] {
+        let directory = TempDir::new()?;
+        fs::set_permissions(&directory, Permissions::from_mode(0o755))?;
+        let private = directory.path().join("data");
+        fs::create_dir(&private)?;
+        fs::set_permissions(&private, Permissions::from_mode(0o700))?;
+        let site = serve_unprivileged(directory.path())?;
+        fs::create_dir(directory.path().join("wiki"))?;
+        for (name, text) in files {
+            fs::write(directory.path().join(name), text)?;
+        }
+        let command = format!("u:65534:rX {}", private.display());
+        await_raised(&site, "file_unreadable", &command)?;
+        eventually(|| {
+            site.ports
+                .address("wiki.example.org")?
+                .context("no address")
+        })?;
+    }
+    Ok(())
 }
 
 /// Starts a server as root, which then switches to a user without privileges.

@@ -16,7 +16,7 @@ fn one_variable_has_the_paths_of_several_proxies() -> anyhow::Result<()> {
     write(
         directory,
         "caddy/Caddyfile",
-        "caddy.{$ZONE}, *.one.{$ZONE} {\n}\n",
+        "caddy.{$ZONE}, *.one.{$ZONE} {\n}\n{$SITES} {\n}\n",
     )?;
     write(
         directory,
@@ -32,10 +32,13 @@ fn one_variable_has_the_paths_of_several_proxies() -> anyhow::Result<()> {
         launch
             .env("PROXY_FILES", &files)
             .env("PROXY_DOMAIN", "example.org")
-            .env("PROXY_ENV", "OTHER=1,ZONE=example.org")
+            .env(
+                "PROXY_ENV",
+                "SITES=*.x.example.org, *.y.example.org,ZONE=example.org",
+            )
             .env("HOSTIP", "192.0.2.7")
     })?;
-    for label in ["caddy", "swag", "traefik", "a.one", "a.b.any"] {
+    for label in ["caddy", "swag", "traefik", "a.one", "a.b.any", "a.x", "a.y"] {
         server
             .ports
             .await_address(&format!("{label}.example.org"), [192, 0, 2, 7])?;

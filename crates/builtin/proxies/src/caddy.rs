@@ -1,7 +1,8 @@
 //! Finds the sites in a Caddyfile.
 //!
 //! The names are the `host` matchers of the configuration that Caddy makes of the file. But a wildcard site with
-//! such matchers gives only those: people write it for its certificate, and other names should stay public.
+//! such matchers gives only those: people write it for its certificate, and other names should stay public. The
+//! same holds while a part of the site cannot be read, because that may have the matchers.
 
 mod address;
 mod imports;
@@ -44,6 +45,9 @@ struct SiteBlock<'t> {
     routes: Routes<'t>,
 }
 
+/// The maximum number of steps for the named routes of all sites. Each site could otherwise invoke all of them.
+const MAX_INVOKED_COST: usize = 1_000_000;
+
 /// Adds the sites of a configuration to `findings`.
 pub(crate) fn find_sites<'t>(
     tree: &'t ConfigTree,
@@ -59,8 +63,16 @@ pub(crate) fn find_sites<'t>(
         let cause = address::unknown_part(&word.text).unwrap_or(OmissionCause::StrayLine);
         findings.omit(cause, word.place());
     }
+    let mut invoked_cost = 0;
     for site in &collector.sites {
-        site.add_names(&collector.named_routes, tree, findings);
+        let routes = site.all_routes(&collector.named_routes, &mut invoked_cost);
+        site.add_names(&routes, tree, findings);
+        if let Some(address) = site.addresses.first()
+            && invoked_cost > MAX_INVOKED_COST
+            && !site.routes.invoked.is_empty()
+        {
+            findings.omit(OmissionCause::TooComplex, address.place());
+        }
     }
 }
 
@@ -73,6 +85,9 @@ impl<'t> SiteCollector<'t> {
             }
             self.strays.extend(addresses.first().cloned());
             self.without_braces = None;
+        }
+        if line.is_gap() {
+            return;
         }
         let continues = line
             .words
@@ -105,14 +120,10 @@ impl<'t> SiteCollector<'t> {
 }
 
 impl<'t> SiteBlock<'t> {
-    fn add_names(
-        &self,
-        named_routes: &BTreeMap<String, Routes<'t>>,
-        tree: &ConfigTree,
-        findings: &mut Findings<'_>,
-    ) {
-        let routes = self.all_routes(named_routes);
-        let has_host_matchers = routes.iter().any(|routes| !routes.hosts.is_empty());
+    fn add_names(&self, routes: &[&Routes<'t>], tree: &ConfigTree, findings: &mut Findings<'_>) {
+        let may_have_host_matchers = routes
+            .iter()
+            .any(|routes| !routes.hosts.is_empty() || routes.has_gap);
         let addresses: Vec<_> = self
             .addresses
             .iter()
@@ -120,7 +131,7 @@ impl<'t> SiteBlock<'t> {
             .collect();
         let mut has_unlisted_names = false;
         for (address, word) in &addresses {
-            if address.host.is_empty() || (address.host.contains('*') && has_host_matchers) {
+            if address.host.is_empty() || (address.host.contains('*') && may_have_host_matchers) {
                 has_unlisted_names = true;
             } else {
                 address.add_to(findings, word.place());
@@ -142,14 +153,24 @@ impl<'t> SiteBlock<'t> {
         }
     }
 
-    /// Returns the site's own routes, and the named ones that it invokes.
-    fn all_routes<'r>(&'r self, named: &'r BTreeMap<String, Routes<'t>>) -> Vec<&'r Routes<'t>> {
+    /// Returns the site's own routes, and the named ones that it invokes. Adds the cost of those to `invoked_cost`.
+    fn all_routes<'r>(
+        &'r self,
+        named: &'r BTreeMap<String, Routes<'t>>,
+        invoked_cost: &mut usize,
+    ) -> Vec<&'r Routes<'t>> {
         let mut all = vec![&self.routes];
         let mut seen = BTreeSet::new();
         let mut index = 0;
         while let Some(&routes) = all.get(index) {
-            let unseen = routes.invoked.iter().filter(|name| seen.insert(*name));
-            all.extend(unseen.filter_map(|name| named.get(name)));
+            for name in routes.invoked.iter().filter(|name| seen.insert(*name)) {
+                let invoked = match named.get(name) {
+                    Some(invoked) if *invoked_cost <= MAX_INVOKED_COST => invoked,
+                    _ => Routes::UNREAD,
+                };
+                *invoked_cost += invoked.cost();
+                all.push(invoked);
+            }
             index += 1;
         }
         all

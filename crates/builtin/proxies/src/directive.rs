@@ -125,7 +125,7 @@ impl ProxyNames {
         if self.address.is_none() {
             self.address = read_variable(scope, position, "PROXY_ADDRESS", parse_address);
         }
-        let variables = read_variable(scope, position, "PROXY_ENV", parse_variables);
+        let variables = read_variable(scope, position, "PROXY_ENV", parse_variable_list);
         for (name, value) in variables.unwrap_or_default() {
             self.variables.entry(name).or_insert(value);
         }
@@ -175,6 +175,16 @@ fn parse_variables(texts: &[&str]) -> Result<EnvVariables, String> {
         _ => Err("write each variable as NAME=VALUE, without spaces".to_owned()),
     };
     texts.iter().map(parse).collect()
+}
+
+/// Parses the words of `PROXY_ENV`. One without `=` continues the value before it, which may be a list of names.
+fn parse_variable_list(words: &[&str]) -> Result<EnvVariables, String> {
+    let assignments: Vec<_> = words
+        .chunk_by(|_, next| !next.contains('='))
+        .map(|words| words.join(" "))
+        .collect();
+    let texts: Vec<_> = assignments.iter().map(String::as_str).collect();
+    parse_variables(&texts)
 }
 
 fn parse_address(texts: &[&str]) -> Result<HostAddresses, String> {

@@ -89,7 +89,7 @@ fn list_includes(tree: &mut ConfigTree) {
         let matches = |file: &&str| pattern == Path::new(file) || pattern.ends_with("*");
         *listing = IncludeListing {
             files: FILES.into_iter().filter(matches).map(Arc::from).collect(),
-            fault: None,
+            ..IncludeListing::EMPTY
         };
     }
 }

@@ -22,6 +22,8 @@ pub(crate) struct IncludeListing {
     /// The files, sorted by name.
     pub(crate) files: Vec<Arc<str>>,
     pub(crate) fault: Option<IncludeFault>,
+    /// Whether a directory could not be read, which proves nothing about its files.
+    pub(crate) is_partial: bool,
 }
 
 /// The reason why an include does not give all the files that the proxy finds.
@@ -84,7 +86,34 @@ impl IncludeListing {
     pub(crate) const EMPTY: Self = Self {
         files: Vec::new(),
         fault: None,
+        is_partial: false,
     };
+
+    /// Adds the files of an `earlier` listing that may still exist, or for which `is_expected_back` is true. Blocks.
+    pub(crate) fn keep_files_of(
+        &mut self,
+        earlier: &Self,
+        is_expected_back: impl Fn(&str) -> bool,
+    ) {
+        if self.files == earlier.files {
+            return;
+        }
+        let listed: BTreeSet<_> = self.files.iter().collect();
+        let is_kept = |file: &str| match fs::metadata(file) {
+            Err(error) if is_absent(&error) => is_expected_back(file),
+            _ => self.is_partial,
+        };
+        let kept: Vec<_> = earlier
+            .files
+            .iter()
+            .filter(|file| !listed.contains(file) && is_kept(file))
+            .cloned()
+            .collect();
+        if !kept.is_empty() {
+            self.files.extend(kept);
+            self.files.sort_unstable();
+        }
+    }
 }
 
 /// Returns the directories whose files may be read: each configured directory, and the directory of each
@@ -119,13 +148,12 @@ impl<'a> IncludeLister<'a> {
         }
     }
 
-    /// Lists the files that match an absolute pattern. Returns `None` if a directory cannot be read, which
-    /// proves nothing about its files. Blocks.
-    pub(crate) fn list(&mut self, pattern: &Path) -> Option<IncludeListing> {
+    /// Lists the files that match an absolute pattern. Blocks.
+    pub(crate) fn list(&mut self, pattern: &Path) -> IncludeListing {
         let mut listing = IncludeListing::EMPTY;
         let Some((start, rest)) = self.locate(pattern) else {
             listing.fault = Some(IncludeFault::Outside);
-            return Some(listing);
+            return listing;
         };
         // Each match is a directory as the proxy knows it, and the one that this leads to.
         let mut matches = vec![(start.clone(), start)];
@@ -133,7 +161,11 @@ impl<'a> IncludeLister<'a> {
         while let Some(part) = parts.next() {
             let is_last = parts.peek().is_none();
             for (written, directory) in std::mem::take(&mut matches) {
-                for name in self.matching_names(&directory, part)? {
+                let Some(names) = self.matching_names(&directory, part) else {
+                    listing.is_partial = true;
+                    continue;
+                };
+                for name in names {
                     match self.enter(&directory, &name, &mut 0) {
                         Ok((path, metadata)) if is_last && metadata.is_file() => {
                             let file = self.add_file(written.join(name), path, metadata);
@@ -149,22 +181,27 @@ impl<'a> IncludeLister<'a> {
                         }
                         Err(PathFailure::Absent) => listing.fault = Some(IncludeFault::NoFile),
                         Err(PathFailure::Outside) => listing.fault = Some(IncludeFault::Outside),
-                        Err(PathFailure::Unreadable) => return None,
+                        Err(PathFailure::Unreadable) => listing.is_partial = true,
                     }
                 }
             }
         }
-        Some(listing)
+        listing
+    }
+
+    /// Returns whether a file that has not been found is certain not to be included.
+    pub(crate) fn is_complete(&self) -> bool {
+        !self.is_truncated && self.found.values().all(Result::is_ok)
     }
 
     /// Returns the files of all includes, for the monitor.
     pub(crate) fn finish(self) -> PathListing {
-        let is_readable = self.found.values().all(Result::is_ok);
+        let complete = self.is_complete();
         let listed = |(path, stamp)| ListedFile { path, stamp };
         PathListing::Files {
             found: self.found.into_iter().map(listed).collect(),
             below: self.directories.into_iter().collect(),
-            complete: is_readable && !self.is_truncated,
+            complete,
             truncated: self.is_truncated,
         }
     }
@@ -194,7 +231,8 @@ impl<'a> IncludeLister<'a> {
             .iter()
             .find_map(|home| path.strip_prefix(home).ok());
         let directory = path.parent()?;
-        if usual.is_some() || directory.exists() {
+        let is_in_place = USUAL_HOMES.iter().any(|home| self.home == Path::new(home));
+        if usual.is_some() || is_in_place || directory.exists() {
             return usual;
         }
         // Another home shows only in that the path ends with subdirectories that ours has.

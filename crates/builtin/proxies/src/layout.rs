@@ -6,8 +6,6 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use portolan_file_watch::paths::is_absent;
-
 use crate::site::{Place, Proxy};
 use crate::traefik;
 
@@ -63,13 +61,8 @@ const PROXY_MANAGER_ENTRIES: &[&str] = &[
     "custom/http.conf",
 ];
 
-/// The sites of an nginx whose main file is part of its image. The official image copies the templates to
-/// `conf.d`, and fills in their variables.
-const SITE_DIRECTORIES: &[&str] = &[
-    "conf.d/*.conf",
-    "sites-enabled/*",
-    "templates/*.conf.template",
-];
+/// The sites of an nginx whose main file is part of its image.
+const SITE_DIRECTORIES: &[&str] = &["conf.d/*.conf", "sites-enabled/*"];
 
 /// The directories in which markers are searched. People often give the directory of the proxy's Compose file,
 /// or that of all its data.
@@ -96,7 +89,9 @@ impl Layout {
         if !fs::metadata(&path)?.is_dir() {
             return Ok(Self::of_file(&path, chosen));
         }
-        match Self::by_marker(&path, chosen)? {
+        // Unlike the path itself, this needs the permission to enter it.
+        fs::metadata(path.join("."))?;
+        match Self::by_marker(&path, chosen) {
             Some(layout) => Ok(Some(layout)),
             None => Self::by_extension(&path, chosen).map(Some),
         }
@@ -140,15 +135,15 @@ impl Layout {
         })
     }
 
-    fn by_marker(path: &Path, chosen: Option<Proxy>) -> io::Result<Option<Self>> {
+    fn by_marker(path: &Path, chosen: Option<Proxy>) -> Option<Self> {
         for home in HOMES.map(|home| path.join(home)) {
             for marker in &MARKERS {
-                if chosen.is_none_or(|chosen| chosen == marker.proxy) && marker.is_in(&home)? {
-                    return Ok(Some(marker.layout(&home)));
+                if chosen.is_none_or(|chosen| chosen == marker.proxy) && marker.is_in(&home) {
+                    return Some(marker.layout(&home));
                 }
             }
         }
-        Ok(None)
+        None
     }
 
     fn by_extension(path: &Path, chosen: Option<Proxy>) -> io::Result<Self> {
@@ -211,15 +206,13 @@ impl Marker {
         }
     }
 
-    fn is_in(&self, home: &Path) -> io::Result<bool> {
+    /// Returns whether `home` has the marker. A directory that cannot be read has none, because it may as well
+    /// hold the keys of another proxy.
+    fn is_in(&self, home: &Path) -> bool {
         let path = home.join(self.name);
-        let found = match self.extension {
-            Some(extension) => extensions(&path).map(|found| found.contains(extension)),
-            None => fs::symlink_metadata(path).map(|_| true),
-        };
-        match found {
-            Err(error) if is_absent(&error) => Ok(false),
-            found => found,
+        match self.extension {
+            Some(extension) => extensions(&path).is_ok_and(|found| found.contains(extension)),
+            None => fs::symlink_metadata(path).is_ok(),
         }
     }
 }

@@ -4,8 +4,10 @@
 //! them, until the search finds no include that has not been listed.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use portolan_file_watch::paths::{
     self, DirectoryScanMode, FileSelectionRules, PathListing, is_absent,
@@ -14,6 +16,7 @@ use portolan_file_watch::{
     FileMonitor, FileMonitorConfig, FileScanResult, FileTaskError, PathErrorKind, blocking,
 };
 use portolan_proto::Name;
+use portolan_runtime::clock;
 use portolan_state::StateDirectory;
 use rustix::process::{Uid, geteuid};
 use tracing::debug;
@@ -66,6 +69,8 @@ pub(crate) struct ProxyReader {
     tree: Arc<ConfigTree>,
     /// Whether the tree has changed since the last search.
     is_search_due: bool,
+    /// The time at which the sites that did not fit into the memory are tried again.
+    retry_at: Option<Instant>,
     is_first_scan: bool,
     /// The place of the store, until the first scan has opened that.
     state_directory: Option<StateDirectory>,
@@ -107,6 +112,9 @@ struct FileOwner {
 /// The maximum number of rounds in one scan. The next scan goes on with any includes that are left.
 const MAX_SCAN_ROUNDS: usize = MAX_DEPTH + 1;
 
+/// The time after which sites that did not fit are tried again. The memory may be short only for a moment.
+const MEMORY_RETRY_DELAY: Duration = Duration::from_secs(15);
+
 impl ProxyReader {
     pub(crate) fn new(settings: ReaderSettings) -> Self {
         let plugin = settings.monitor.plugin;
@@ -140,6 +148,7 @@ impl ProxyReader {
             proxy: settings.proxy,
             tree: Arc::new(tree),
             is_search_due: true,
+            retry_at: None,
             is_first_scan: true,
             state_directory: settings.state_directory,
             store: None,
@@ -170,6 +179,7 @@ impl ProxyReader {
         if std::mem::replace(&mut self.user, user) != user {
             self.monitor.forget();
         }
+        self.is_search_due |= self.retry_at.is_some_and(|time| time <= clock::now());
         let mut latest = None;
         for _ in 0..MAX_SCAN_ROUNDS {
             self.read_files().await?;
@@ -184,14 +194,20 @@ impl ProxyReader {
             }
         }
         self.is_first_scan = false;
+        if self.forget_earlier_sites().await? && latest.is_none() {
+            let tree = Arc::clone(&self.tree);
+            latest = Some(blocking(move || tree.search()).await?);
+        }
 
         if let Some(search) = &mut latest {
-            search.limit_memory(&served.collect());
+            let has_refused = search.limit_memory(&served.collect());
+            self.retry_at = has_refused.then(|| clock::now() + MEMORY_RETRY_DELAY);
             self.reporter.report_omissions(&self.tree, search);
             if let Some((metrics, gauges)) = &self.metrics {
                 metrics.reloads.inc();
                 gauges.set(search.name_count, self.bad_routers.values().sum());
             }
+            self.add_earlier_sites(search);
         }
         let with_bad_routers = self.bad_routers.iter().filter(|(_, count)| **count > 0);
         let bad_files: Vec<_> = with_bad_routers
@@ -200,7 +216,7 @@ impl ProxyReader {
             .collect();
         self.reporter
             .report_paths(&self.monitor, &self.tree, &bad_files);
-        self.add_earlier_sites(latest).await
+        Ok(latest)
     }
 
     /// Writes the sites of the last scan to the state directory.
@@ -211,20 +227,16 @@ impl ProxyReader {
         }
     }
 
-    /// Completes the result of a scan with the sites from before the start whose files cannot be read.
-    async fn add_earlier_sites(
-        &mut self,
-        mut latest: Option<SiteSearch>,
-    ) -> Result<Option<SiteSearch>, FileTaskError> {
+    /// Forgets the sites from before the start for each root that has now been read completely. Returns whether
+    /// there were any.
+    async fn forget_earlier_sites(&mut self) -> Result<bool, FileTaskError> {
         if let Some(directory) = self.state_directory.take() {
             let roots = self.tree.roots.iter().map(|root| Arc::clone(&root.path));
             self.store = Some(SiteStore::open(directory, roots.collect()).await?);
         }
         let Some(store) = &mut self.store else {
-            return Ok(latest);
+            return Ok(false);
         };
-        let is_intact =
-            |file: &str| self.tree.files.contains_key(file) && !self.broken.contains(file);
         let errors = self.monitor.errors();
         let is_in_doubt = |root: &ConfigRoot| {
             // A volume that is not mounted yet is an empty directory.
@@ -240,23 +252,30 @@ impl ProxyReader {
                     .any(|error| error.kind != PathErrorKind::Empty && root.contains(&error.path))
         };
         let roots = &self.tree.roots;
-        let has_forgotten = store.forget_unless(|path| {
+        Ok(store.forget_unless(|path| {
             roots
                 .iter()
                 .any(|root| *root.path == *path && is_in_doubt(root))
-        });
-        if has_forgotten && latest.is_none() {
-            let tree = Arc::clone(&self.tree);
-            latest = Some(blocking(move || tree.search()).await?);
-        }
-        if let Some(search) = &mut latest {
-            let unread = store
-                .earlier_sites()
-                .filter(|site| !is_intact(&site.place.file));
-            search.add_missing(unread);
-            store.replace(&search.sites);
-        }
-        Ok(latest)
+        }))
+    }
+
+    /// Completes a search with the sites from before the start whose files cannot be read, and stores the result.
+    fn add_earlier_sites(&mut self, search: &mut SiteSearch) {
+        let Some(store) = &mut self.store else {
+            return;
+        };
+        // A site can come from a snippet in another file.
+        let incomplete = search.files_with_failed_includes();
+        let is_intact = |file: &str| {
+            self.tree.files.contains_key(file)
+                && !self.broken.contains(file)
+                && !incomplete.contains(file)
+        };
+        let unread = store
+            .earlier_sites()
+            .filter(|site| !is_intact(&site.place.file));
+        search.add_missing(unread);
+        store.replace(&search.sites);
     }
 
     /// Updates the inotify watches to the paths that the last scan depended on.
@@ -270,6 +289,7 @@ impl ProxyReader {
         tokio::select! {
             () = self.monitor.wait_for_change() => {}
             () = self.environment.wait_for_change() => {}
+            () = clock::sleep_until(self.retry_at) => {}
         }
     }
 
@@ -298,7 +318,7 @@ impl ProxyReader {
             roots,
             listings,
             owners,
-        } = blocking(move || RootListings::list(&tree.roots, &target, proxy)).await?;
+        } = blocking(move || RootListings::list(&tree, &target, proxy)).await?;
         if roots != self.tree.roots {
             Arc::make_mut(&mut self.tree).roots = roots;
             // Traefik has no includes, and its files count only as the monitor reports them.
@@ -406,17 +426,23 @@ impl ParsedFile {
 
 impl RootListings {
     /// Lists the files of each root. Blocks.
-    fn list(roots: &[ConfigRoot], target: &FileMonitorConfig, proxy: Option<Proxy>) -> Self {
+    fn list(tree: &ConfigTree, target: &FileMonitorConfig, proxy: Option<Proxy>) -> Self {
         let allowed = allowed_directories(&target.paths);
         let mut result = Self::default();
-        for (index, root) in roots.iter().enumerate() {
+        for (index, root) in tree.roots.iter().enumerate() {
             // A root that cannot be listed keeps its files, because its volume may be away.
             let mut root = root.clone();
             let listing = match Layout::detect(Path::new(&*root.path), proxy) {
-                Ok(layout) if root.has_lost_marker(layout.as_ref()) => PathListing::Missing,
+                Ok(layout) if let Some(lost) = root.lost_layout(layout.as_ref()) => {
+                    match fs::read_dir(&lost.home) {
+                        Err(error) if !is_absent(&error) => PathListing::Unreadable(error),
+                        _ => PathListing::Missing,
+                    }
+                }
                 Ok(layout) => {
-                    root.update_layout(layout);
-                    list_root(&mut root, &allowed, &target.selection)
+                    let is_in_use = tree.is_in_use(&root);
+                    root.update_layout(layout, is_in_use);
+                    list_root(&mut root, tree, &allowed, &target.selection)
                 }
                 Err(error) if is_absent(&error) => PathListing::Missing,
                 Err(error) => PathListing::Unreadable(error),
@@ -440,6 +466,7 @@ impl RootListings {
 /// Lists the files of a root that exists, and updates its includes. Blocks.
 fn list_root(
     root: &mut ConfigRoot,
+    tree: &ConfigTree,
     allowed: &[PathBuf],
     selection: &FileSelectionRules,
 ) -> PathListing {
@@ -451,10 +478,17 @@ fn list_root(
         None => Path::new(&*root.path),
     };
     let mut lister = IncludeLister::new(allowed, home);
-    for (pattern, known) in &mut root.includes {
-        if let Some(listing) = lister.list(pattern) {
-            *known = listing;
-        }
+    let listings: Vec<_> = root
+        .includes
+        .keys()
+        .map(|pattern| lister.list(pattern))
+        .collect();
+    // The monitor keeps a vanished file for a moment, because it may be about to be written again. After a listing
+    // that is not complete, it keeps all of them.
+    let is_complete = lister.is_complete();
+    for (known, mut listing) in root.includes.values_mut().zip(listings) {
+        listing.keep_files_of(known, |file| is_complete && tree.files.contains_key(file));
+        *known = listing;
     }
     lister.finish()
 }

@@ -141,9 +141,12 @@ impl SiteTable {
         self.sources.get(key)
     }
 
-    /// Iterates over the names of all sources, apart from the held ones.
-    pub(crate) fn active_names(&self) -> impl Iterator<Item = &Name> {
-        self.sources.values().flat_map(|names| &names.active)
+    /// Iterates over the active and the held names of all sources.
+    pub(crate) fn served_names(&self) -> impl Iterator<Item = &Name> {
+        self.sources.values().flat_map(|names| {
+            let held = names.held.iter().map(|(name, _)| name);
+            names.active.iter().chain(held)
+        })
     }
 
     pub(crate) fn keys(&self) -> impl Iterator<Item = &SourceKey> {
@@ -248,6 +251,7 @@ mod tests {
         assert_eq!(table.expire(start + HOLD / 2).len(), 0);
         assert_eq!(table.next_expiry(), Some(start + HOLD));
         assert_eq!(counts(&table), [(1, 0), (0, 1)]);
+        assert_eq!(table.served_names().count(), 2);
 
         assert_eq!(table.expire(start + HOLD).len(), 1);
         assert_eq!(counts(&table), [(1, 0)]);

@@ -122,6 +122,12 @@ impl NameSource for ProxyNames {
         let &[any_depth, one_label] = context.layers else {
             anyhow::bail!("{PLUGIN} needs two layers");
         };
+        if let Some(previous) = context
+            .predecessor
+            .and_then(|source| source.get::<ProxyInspector>())
+        {
+            previous.task.ensure_room_for_successor(PLUGIN)?;
+        }
         let host = [
             self.address.as_ref(),
             context.container_host,

@@ -3,9 +3,12 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use anyhow::Context as _;
 use portolan_file_watch::{FileTaskError, problems};
+use portolan_memory::GrowthBudget;
 use portolan_proto::Name;
 use portolan_runtime::{Tasks, clock};
 use portolan_source::RowSender;
@@ -15,6 +18,7 @@ use tracing::info;
 
 use crate::reader::{ProxyReader, ReaderSettings};
 use crate::site_table::{SiteGrouping, SiteLayers, SiteTable, SourceKey};
+use crate::tree::NAME_BYTES;
 
 /// The settings of a [`ProxyTask`].
 #[derive(Debug)]
@@ -36,6 +40,7 @@ pub(crate) struct ProxyTaskHandle {
     pub(crate) state: watch::Receiver<LoadState>,
     /// The files that cannot be parsed.
     pub(crate) broken: watch::Receiver<BTreeSet<Arc<str>>>,
+    name_count: Arc<AtomicUsize>,
 }
 
 /// A task that keeps the rows of one directive in step with its files.
@@ -45,10 +50,20 @@ pub(crate) struct ProxyTask {
     table: SiteTable,
     rows: RowSender,
     broken: watch::Sender<BTreeSet<Arc<str>>>,
+    name_count: Arc<AtomicUsize>,
     /// The addresses that all names point to.
     addresses: watch::Receiver<Vec<IpAddr>>,
     ttl: u32,
     awaits_public_address: bool,
+}
+
+impl ProxyTaskHandle {
+    /// Checks that a second task has room for the names of this one, as it needs during a reload. The directive
+    /// is `plugin`.
+    pub(crate) fn ensure_room_for_successor(&self, plugin: &str) -> anyhow::Result<()> {
+        GrowthBudget::check(self.name_count.load(Ordering::Relaxed) * NAME_BYTES)
+            .with_context(|| format!("cannot apply the change of {plugin} without a restart"))
+    }
 }
 
 impl ProxyTask {
@@ -68,6 +83,7 @@ impl ProxyTask {
             table: SiteTable::new(settings.layers, settings.grouping, settings.hold),
             rows: RowSender::new(batches),
             broken: watch::Sender::default(),
+            name_count: Arc::default(),
             addresses,
             ttl: settings.ttl,
             awaits_public_address: settings.awaits_public_address,
@@ -75,6 +91,7 @@ impl ProxyTask {
         let handle = ProxyTaskHandle {
             state: task.rows.state(),
             broken: task.broken.subscribe(),
+            name_count: Arc::clone(&task.name_count),
         };
         let target = task.reader.monitor().target();
         let first_load = task.rows.first_load();
@@ -105,7 +122,8 @@ impl ProxyTask {
         &mut self,
         mut changed: BTreeSet<SourceKey>,
     ) -> Result<(), FileTaskError> {
-        if let Some(search) = self.reader.scan(self.table.active_names()).await? {
+        if let Some(search) = self.reader.scan(self.table.served_names()).await? {
+            self.name_count.store(search.name_count, Ordering::Relaxed);
             let mut replaced = self.table.replace(&search.sites, clock::now());
             if !replaced.is_empty() || self.rows.is_fresh() {
                 let monitor = self.reader.monitor();

@@ -63,7 +63,7 @@ pub(crate) struct SiteSearch {
 }
 
 /// The most memory that a name takes from its search to the record table.
-const NAME_BYTES: usize = 1_700;
+pub(crate) const NAME_BYTES: usize = 1_700;
 
 impl ConfigTree {
     /// Finds the sites of all roots.
@@ -102,6 +102,15 @@ impl ConfigTree {
         has_new
     }
 
+    /// Returns whether a file of `root` has been read as one of its proxy. Any YAML file passes for one of
+    /// Traefik, so those count only if they have names.
+    pub(crate) fn is_in_use(&self, root: &ConfigRoot) -> bool {
+        self.files.iter().any(|(path, file)| match file {
+            ConfigFile::Traefik { names, .. } if names.is_empty() => false,
+            _ => root.contains(path),
+        })
+    }
+
     fn add_routers(&self, root: usize, findings: &mut Findings<'_>) {
         for (path, file) in &self.files {
             let names = match file {
@@ -122,18 +131,25 @@ impl ConfigTree {
 }
 
 impl ConfigRoot {
-    /// Returns whether the file or directory by which the layout was recognized is gone. The root then counts as
-    /// missing, because its volume may be away.
-    pub(crate) fn has_lost_marker(&self, detected: Option<&Layout>) -> bool {
+    /// Returns the known layout, if the file or directory by which it was recognized is gone. The root then
+    /// counts as missing, because its volume may be away.
+    pub(crate) fn lost_layout(&self, detected: Option<&Layout>) -> Option<&Layout> {
         let is_by_name = |layout: &Layout| layout.evidence == Evidence::Name;
-        self.layout.as_ref().is_some_and(is_by_name) && !detected.is_some_and(is_by_name)
+        if detected.is_some_and(is_by_name) {
+            return None;
+        }
+        self.layout.as_ref().filter(|layout| is_by_name(layout))
     }
 
-    /// Takes a newly detected layout, unless the known one has better evidence. While its only site is being
-    /// saved, a directory would otherwise pass for that of Traefik, whose files would be opened.
-    pub(crate) fn update_layout(&mut self, detected: Option<Layout>) {
+    /// Takes a newly detected layout. One that `is_in_use` does not give way to a guess of another kind. A stray
+    /// file would otherwise withdraw the names of Traefik. And while its only site is being saved, a directory
+    /// would pass for that of Traefik, whose files would be opened.
+    pub(crate) fn update_layout(&mut self, detected: Option<Layout>, is_in_use: bool) {
         let evidence = |layout: &Option<Layout>| layout.as_ref().map(|layout| layout.evidence);
-        if evidence(&detected) >= evidence(&self.layout) {
+        let new_evidence = evidence(&detected);
+        let is_as_certain =
+            new_evidence == Some(Evidence::Name) || new_evidence == evidence(&self.layout);
+        if is_as_certain || !is_in_use {
             self.layout = detected;
         }
     }
@@ -159,9 +175,9 @@ impl SiteSearch {
         self.limit_names();
     }
 
-    /// Drops the sites of the new names that do not fit into the memory. `served` are the names that
-    /// have fitted so far.
-    pub(crate) fn limit_memory(&mut self, served: &HashSet<&Name>) {
+    /// Drops the sites of the new names that do not fit into the memory, and returns whether there were any.
+    /// `served` are the names that have fitted so far.
+    pub(crate) fn limit_memory(&mut self, served: &HashSet<&Name>) -> bool {
         let mut budget = GrowthBudget::new(served.len() * NAME_BYTES);
         let mut added = HashSet::new();
         let mut refusal = None;
@@ -178,10 +194,21 @@ impl SiteSearch {
             }
             added.insert(site.name.clone())
         });
-        if let Some(refusal) = refusal {
-            self.omissions.insert(refusal);
-            self.limit_names();
-        }
+        let Some(refusal) = refusal else {
+            return false;
+        };
+        self.omissions.insert(refusal);
+        self.limit_names();
+        true
+    }
+
+    /// Returns the files with an include that was not followed.
+    pub(crate) fn files_with_failed_includes(&self) -> BTreeSet<Arc<str>> {
+        self.omissions
+            .iter()
+            .filter(|omission| matches!(omission.cause, OmissionCause::Include(_)))
+            .map(|omission| Arc::clone(&omission.place.file))
+            .collect()
     }
 
     /// Drops the sites of the names beyond the first [`MAX_NAMES`].

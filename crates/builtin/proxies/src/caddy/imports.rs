@@ -83,6 +83,7 @@ impl<'w, 't> ImportExpander<'w, 't> {
                 if let Some(word) = line.words.first() {
                     self.findings.omit(OmissionCause::TooComplex, word.place());
                 }
+                output(Line::GAP);
                 break;
             }
             self.expand_line(line, import, output);
@@ -91,6 +92,9 @@ impl<'w, 't> ImportExpander<'w, 't> {
     }
 
     fn expand_line(&mut self, line: &Line<'t>, import: &Import<'_, 't>, output: Output<'_, 't>) {
+        if line.is_gap() {
+            return output(Line::GAP);
+        }
         let inner = line.block.as_deref().unwrap_or_default();
         if let [word] = &line.words[..] {
             if self.block_depth == 0
@@ -131,7 +135,8 @@ impl<'w, 't> ImportExpander<'w, 't> {
         if self.block_depth == 0 && line.starts_site() {
             self.site_cost = 0;
         }
-        if !line.words.is_empty() || line.block.is_some() {
+        // A line whose placeholders stand for nothing is no gap.
+        if !line.is_gap() || self.is_exhausted() {
             output(line);
         }
     }
@@ -143,6 +148,7 @@ impl<'w, 't> ImportExpander<'w, 't> {
             self.enter(&lines, &place, &import, output);
         } else if let Some(cause) = unknown_part(&target.text) {
             self.findings.omit(cause, place);
+            output(Line::GAP);
         } else {
             let pattern = Path::new(&**target.file).with_file_name(&*target.text);
             self.import_files(pattern, &place, import, output);
@@ -164,10 +170,13 @@ impl<'w, 't> ImportExpander<'w, 't> {
         {
             self.findings.omit_import(fault, place.clone());
         }
+        if listing.fault.is_some() || listing.is_partial {
+            output(Line::GAP);
+        }
         for path in &listing.files {
             if self.is_exhausted() {
                 self.findings.omit(OmissionCause::TooComplex, place.clone());
-                return;
+                return output(Line::GAP);
             }
             self.total_cost += 1;
             if let Some(ConfigFile::Caddy(file)) = self.tree.files.get(path) {
@@ -177,6 +186,8 @@ impl<'w, 't> ImportExpander<'w, 't> {
                     ..import
                 };
                 self.enter(&file.lines(path), place, &import, output);
+            } else {
+                output(Line::GAP);
             }
         }
     }

@@ -13,6 +13,8 @@ pub(super) struct Routes<'t> {
     pub(super) conditions: Vec<Word<'t>>,
     /// The names of the routes that it invokes.
     pub(super) invoked: Vec<String>,
+    /// Whether some lines could not be read, which may have further matchers.
+    pub(super) has_gap: bool,
 }
 
 /// The named matchers of each block around a directive, the outermost first. One that has been used is `None`.
@@ -27,12 +29,27 @@ const CONDITIONS: [&str; 5] = [
     "vars_regexp",
 ];
 
+impl Routes<'static> {
+    /// Stands for a named route that could not be read.
+    pub(super) const UNREAD: &'static Self = &Self {
+        hosts: Vec::new(),
+        conditions: Vec::new(),
+        invoked: Vec::new(),
+        has_gap: true,
+    };
+}
+
 impl<'t> Routes<'t> {
     /// Searches the lines of a site or of a named route.
     pub(super) fn of(lines: &[Line<'t>]) -> Self {
         let mut routes = Self::default();
         routes.add_block(lines, &mut Vec::new());
         routes
+    }
+
+    /// Returns the number of steps that it takes to add these routes to a site.
+    pub(super) fn cost(&self) -> usize {
+        1 + self.hosts.len() + self.conditions.len() + self.invoked.len()
     }
 
     fn add_block<'l>(&mut self, lines: &'l [Line<'t>], scopes: &mut MatcherScopes<'l, 't>) {
@@ -44,6 +61,7 @@ impl<'t> Routes<'t> {
                 .collect(),
         );
         for line in lines.iter().filter(|line| !is_definition(line)) {
+            self.has_gap |= line.is_gap();
             let used = line.words.get(1).and_then(|argument| {
                 let mut scopes = scopes.iter_mut().rev();
                 scopes
@@ -68,6 +86,7 @@ impl<'t> Routes<'t> {
         match definition.words.get(1..).unwrap_or_default() {
             [] => {
                 for line in definition.block.iter().flatten() {
+                    self.has_gap |= line.is_gap();
                     self.add_matcher(&line.words);
                 }
             }

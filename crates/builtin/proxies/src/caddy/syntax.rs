@@ -18,7 +18,7 @@ pub(crate) struct CaddyFile {
     text: Box<str>,
 }
 
-/// The words of one line, with the block that they open.
+/// The words of one line, with the block that they open. One without either is a [gap](Line::GAP).
 #[derive(Clone, Debug, Default)]
 pub(super) struct Line<'t> {
     pub(super) words: Vec<Word<'t>>,
@@ -79,13 +79,27 @@ impl CaddyFile {
         if parser.read(&self.text, path).is_err() {
             // The last line may be cut off.
             parser.words.clear();
-            while parser.close_block() {}
+            while !parser.outer.is_empty() {
+                parser.lines.push(Line::GAP);
+                parser.close_block();
+            }
+            parser.lines.push(Line::GAP);
         }
         parser.lines
     }
 }
 
 impl Line<'_> {
+    /// Stands for lines that could not be read.
+    pub(super) const GAP: Self = Self {
+        words: Vec::new(),
+        block: None,
+    };
+
+    pub(super) fn is_gap(&self) -> bool {
+        self.words.is_empty() && self.block.is_none()
+    }
+
     /// Returns the text of the first word, or an empty string.
     pub(super) fn first_word(&self) -> &str {
         self.words.first().map_or("", |word| &word.text)

@@ -68,6 +68,36 @@ async fn a_wildcard_site_with_used_host_matchers_gives_only_those() {
 }
 
 #[tokio::test]
+async fn a_wildcard_site_that_is_only_partly_read_gives_no_wildcard() {
+    for (body, expected) in [
+        ("import apps/*\n}", "Include(NoDirectory)@Caddyfile:2"),
+        ("import snippet\n}", "Include(NoFile)@Caddyfile:2"),
+        ("import {$APPS}\n}", "Variable(\"APPS\")@Caddyfile:2"),
+        (
+            "route {\nimport ../apps\n}\n}",
+            "Include(Outside)@Caddyfile:3",
+        ),
+        ("import broken\n}", ""),
+        ("invoke unread\n}", ""),
+        ("respond \"ok\n@a host a.example.org\nabort @a\n}", ""),
+        ("import *.none\n}", "*"),
+    ] {
+        let fixture = fixture(&format!("*.example.org {{\n{body}\n"));
+        fixture.write("broken", "respond \"ok\n");
+        assert_eq!(fixture.summary().await, expected, "{body}");
+    }
+}
+
+#[tokio::test]
+async fn a_large_route_that_many_sites_invoke_ends() {
+    let hosts = "192.0.2.1 ".repeat(100_000);
+    let sites = "a.example.org {\ninvoke large\n}\n".repeat(30_000);
+    let text = format!("&(large) {{\n@all host {hosts}\nabort @all\n}}\n{sites}");
+    let summary = fixture(&text).summary().await;
+    assert!(summary.starts_with("a TooComplex@"), "{summary:.100}");
+}
+
+#[tokio::test]
 async fn the_text_of_directives_is_no_site() {
     let text = "{\nservers :443 {\n}\n}\n\
                 # b.example.org {\n\

@@ -227,6 +227,46 @@ async fn no_other_file_is_opened_while_the_main_file_is_away() {
 }
 
 #[tokio::test]
+async fn a_wildcard_site_gives_no_wildcard_while_its_only_import_is_being_saved() {
+    let fixture = ProxyFixture::new(&[
+        ("Caddyfile", "*.example.org {\nimport apps/*\n}\n"),
+        ("apps/a", "@a host a.example.org\nabort @a\n"),
+    ]);
+    let mut reader = fixture.reader();
+    assert_eq!(scan(&mut reader).await, "a");
+    fs::remove_file(fixture.path("apps/a")).unwrap();
+    assert!(reader.scan(std::iter::empty()).await.unwrap().is_none());
+}
+
+#[tokio::test]
+async fn a_stray_file_does_not_withdraw_the_names_of_traefik() {
+    let fixture = ProxyFixture::new(&[("a.yml", TRAEFIK_A)]);
+    let mut reader = fixture.reader();
+    assert_eq!(scan(&mut reader).await, "a");
+    fixture.write("logrotate.conf", NOT_READ);
+    assert!(reader.scan(std::iter::empty()).await.unwrap().is_none());
+    assert_eq!(fixture.problems(), [""; 0]);
+}
+
+#[tokio::test]
+async fn a_site_from_a_snippet_that_is_broken_at_a_restart_keeps_its_name() {
+    let fixture = ProxyFixture::new(&[
+        ("Caddyfile", "import snippets\nimport site a\n"),
+        ("snippets", "(site) {\n{args[0]}.example.org {\n}\n}\n"),
+        ("../state/empty", ""),
+    ]);
+    for _ in 0..3 {
+        let mut reader = ProxyReader::new(ReaderSettings {
+            state_directory: Some(StateDirectory::new(Some(fixture.path("../state")))),
+            ..fixture.settings.reader_settings()
+        });
+        assert_eq!(scan(&mut reader).await, "a");
+        reader.save().await.unwrap();
+        fixture.write("snippets", "}\n");
+    }
+}
+
+#[tokio::test]
 async fn a_fault_below_one_path_does_not_hide_that_another_has_no_site() {
     let mut fixture = ProxyFixture::new(&[
         ("Caddyfile", ":80\n"),

@@ -101,6 +101,12 @@ impl NameSource for TraefikExternals {
         metrics: &TraefikMetrics,
         context: &SourceContext<'_>,
     ) -> anyhow::Result<StartedSource> {
+        if let Some(previous) = context
+            .predecessor
+            .and_then(|source| source.get::<TraefikInspector>())
+        {
+            previous.task.ensure_room_for_successor(PLUGIN)?;
+        }
         let config = Arc::new(self.clone());
         let settings = self.task_settings(context.layer(), metrics);
         let addresses = ADDRESS_CONSUMER.follow(&self.host, &context.host());
