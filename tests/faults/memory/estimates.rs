@@ -91,6 +91,12 @@ fn the_estimate_of_containers_is_close() -> anyhow::Result<()> {
 
 #[test]
 #[ignore = "needs cgroups, cpu-time"]
+fn the_estimate_of_services_is_close() -> anyhow::Result<()> {
+    compare(4_000, false, inputs::services)
+}
+
+#[test]
+#[ignore = "needs cgroups, cpu-time"]
 fn the_estimate_of_kubernetes_objects_is_close() -> anyhow::Result<()> {
     compare(2_000, false, inputs::ingresses)
 }
@@ -105,6 +111,12 @@ fn the_estimate_of_keys_in_etcd_is_close() -> anyhow::Result<()> {
 #[ignore = "needs cgroups, cpu-time"]
 fn the_estimate_of_sites_is_close() -> anyhow::Result<()> {
     compare(4_000, false, |count| Ok(inputs::sites(count)))
+}
+
+#[test]
+#[ignore = "needs cgroups, cpu-time"]
+fn the_estimate_of_sites_in_their_own_files_is_close() -> anyhow::Result<()> {
+    compare(2_000, false, |count| Ok(inputs::site_files(count)))
 }
 
 #[test]

@@ -103,6 +103,32 @@ fn sites_that_do_not_fit_leave_the_others_their_names() -> anyhow::Result<()> {
 
 #[test]
 #[ignore = "needs cgroups, idle-cores"]
+fn a_reload_without_room_for_the_sites_twice_leaves_them_their_names() -> anyhow::Result<()> {
+    let mut site = LimitedServer::start("", &[])?;
+    let mut input = inputs::sites(55_000);
+    ensure!(site.load(&input)? == Outcome::Served);
+    input.files.clear();
+    input.directives = input.directives.replace("address", "ttl 30;address");
+    ensure!(site.load(&input)? == Outcome::Refused);
+    site.server
+        .ports
+        .await_address("h55000.example.org", [192, 0, 2, 1])
+}
+
+#[test]
+#[ignore = "needs cgroups, idle-cores"]
+fn services_that_do_not_fit_leave_the_others_their_names() -> anyhow::Result<()> {
+    let mut site = start()?;
+    let input = inputs::services(16_000)?;
+    ensure!(site.load(&input)? == Outcome::Refused);
+    await_raised(&site.server, "too_many_containers", REFUSAL)?;
+    site.server
+        .ports
+        .await_address("h1.example.org", [192, 0, 2, 10])
+}
+
+#[test]
+#[ignore = "needs cgroups, idle-cores"]
 fn updates_are_refused_while_the_zone_still_fits_after_a_restart() -> anyhow::Result<()> {
     let mut site = start()?;
     site.load(&inputs::dynamic_zone(1))?;
@@ -204,7 +230,8 @@ fn expressions_that_do_not_fit_are_refused_or_reported() -> anyhow::Result<()> {
     ensure!(site.load(&inputs::large_expressions(600))? == Outcome::Served);
     site.restart(LOW_LIMIT)?;
     await_raised(&site.server, "rules_too_large", "have no effect")?;
-    site.ensure_answers()?;
+    let expression = r"/^([a-z0-9-]{1,63}\.){1,4}new\.com$/";
+    site.ensure_refused(&format!("block deny {expression} @server"), REFUSAL)?;
     site.load(&inputs::large_expressions(20))?;
     await_cleared(&site.server, "rules_too_large")
 }

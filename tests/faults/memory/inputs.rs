@@ -3,7 +3,7 @@
 use std::any::Any;
 use std::net::Ipv4Addr;
 
-use portolan_testkit::docker::FakeContainer;
+use portolan_testkit::docker::{FakeContainer, FakeService};
 use portolan_testkit::etcd::EtcdCluster;
 use portolan_testkit::kubernetes::FakeKubernetes;
 use portolan_testkit::kubernetes::objects::ingress;
@@ -176,6 +176,24 @@ pub(super) fn labeled_containers(
         .kept_in(engine))
 }
 
+/// Services of a swarm, each with a name in a label and one task.
+pub(super) fn services(count: u32) -> anyhow::Result<Input> {
+    let engine = FakeEngine::in_temp_dir()?;
+    for number in 1..=count {
+        let id = format!("{number:012x}");
+        engine
+            .control()
+            .put_service(FakeService::new(&id, "coredns.host.name", &name(number)));
+    }
+    let directives = format!(
+        "docker-cluster {{;docker_socket {};host_ip 192.0.2.10;swarm;fallthrough;}}",
+        engine.host()
+    );
+    Ok(Input::new(&directives)
+        .serving(&name(count))
+        .kept_in(engine))
+}
+
 /// The containers of another member of the cluster.
 pub(super) fn member_containers(count: u32) -> anyhow::Result<Input> {
     let membership = |seed: &str, port: u16| {
@@ -253,6 +271,14 @@ pub(super) fn sites(count: u32) -> Input {
         input = input.file(&format!("nginx/{first:06}.conf"), text);
     }
     input
+}
+
+/// Sites of nginx, each in its own file.
+pub(super) fn site_files(count: u32) -> Input {
+    (1..=count).fold(sites(0).serving(&name(count)), |input, number| {
+        let text = format!("server {{ listen 80; server_name {}; }}\n", name(number));
+        input.file(&format!("nginx/{number:06}.conf"), text)
+    })
 }
 
 /// Server blocks that each forward and cache one zone.

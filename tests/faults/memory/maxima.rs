@@ -173,6 +173,7 @@ fn the_largest_zones_and_files_are_served_or_refused() -> anyhow::Result<()> {
         ("dynamic records", inputs::dynamic_zone(999_990)),
         ("hosts", inputs::hosts(1_950_000)),
         ("sites", inputs::sites(100_000)),
+        ("files of sites", inputs::site_files(25_000)),
         (
             "file of nginx",
             inputs::sites(1)
@@ -197,6 +198,7 @@ fn the_largest_zones_and_files_are_served_or_refused() -> anyhow::Result<()> {
 #[ignore = "needs the static binary: just test-packaged"]
 fn the_most_containers_objects_and_keys_are_served_or_refused() -> anyhow::Result<()> {
     survive("containers", &inputs::containers(65_536)?)?;
+    survive("services", &inputs::services(16_384)?)?;
     survive("Kubernetes objects", &inputs::ingresses(65_536)?)?;
     survive("keys in etcd", &inputs::etcd_keys(250_000)?).map(drop)
 }
