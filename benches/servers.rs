@@ -78,6 +78,16 @@ pub(crate) struct ServerPlacement {
     pub(crate) encryption: Option<EncryptedTransport>,
     /// The feature to add to the configuration of a forwarder.
     pub(crate) feature: Option<ForwarderFeature>,
+    /// The connections over which a forwarder asks its upstream, unless it uses UDP.
+    pub(crate) upstream_transport: Option<UpstreamTransport>,
+}
+
+/// A transport with connections, between a forwarder and its upstream.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum UpstreamTransport {
+    Tcp,
+    Tls,
+    Https,
 }
 
 /// The role of a server: serving names locally or forwarding.
@@ -248,7 +258,7 @@ impl ServerCommand {
 
     /// Starts the server, without waiting for it to answer.
     pub(crate) fn start(mut self) -> anyhow::Result<MeasuredServer> {
-        if self.placement.encryption.is_some() {
+        if self.placement.encryption.is_some() || self.placement.upstream_transport.is_some() {
             self = self.file("cert.pem", &IDENTITY.certificate);
             self = self.file("key.pem", &IDENTITY.key);
         }
@@ -276,6 +286,7 @@ impl ServerPlacement {
             workers: 1,
             encryption: None,
             feature: None,
+            upstream_transport: None,
         }
     }
 
@@ -289,6 +300,17 @@ impl ServerPlacement {
         match self.feature {
             Some(ForwarderFeature::Log) => format!(">{LOG_FILE}"),
             _ => String::new(),
+        }
+    }
+}
+
+impl UpstreamTransport {
+    /// Returns the encrypted transport that the upstream has to offer, if any.
+    pub(crate) fn encryption(self) -> Option<EncryptedTransport> {
+        match self {
+            Self::Tcp => None,
+            Self::Tls => Some(EncryptedTransport::Tls),
+            Self::Https => Some(EncryptedTransport::Https),
         }
     }
 }

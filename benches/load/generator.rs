@@ -37,6 +37,7 @@ pub(super) fn run(run: &LoadSpec) -> anyhow::Result<LoadResults> {
     let mut queries = QueryGenerator::new(run.selection, run.edns);
     let (count, window) = match run.shape {
         LoadShape::Many => (192, 1),
+        LoadShape::Sockets(count) => (count, 1),
         LoadShape::Few => (8, BURST),
         LoadShape::Paced(_) | LoadShape::Stamped(_) => (8, 0),
         LoadShape::Encrypted(encryption) => {

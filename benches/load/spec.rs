@@ -10,6 +10,8 @@ use super::encrypted::EncryptedTransport;
 pub(crate) enum LoadShape {
     /// 192 sockets with one query outstanding each, like many separate clients.
     Many,
+    /// This many sockets with one query outstanding each.
+    Sockets(usize),
     /// 8 sockets with bursts of up to 24 queries, like forwarders.
     Few,
     /// 32 TCP connections with one query outstanding each.

@@ -6,6 +6,7 @@ use std::time::Duration;
 use crate::load::encrypted::EncryptedTransport;
 use crate::load::spec::{LoadShape, NameSelection};
 use crate::names::NameSet;
+use crate::servers::UpstreamTransport;
 use crate::{names, servers};
 
 /// A combination of server role, transport and load that the query benchmark measures.
@@ -29,6 +30,8 @@ pub(crate) enum QueryPart {
     CacheHit,
     /// Forwarded names that are each queried once, and then cached.
     CacheMiss,
+    /// Like `CacheMiss`, over connections to the upstream.
+    StreamMiss(UpstreamTransport, Concurrency),
     /// Names from a zone file, with EDNS.
     Zone,
     /// Names that a zone file lacks, with EDNS.
@@ -61,8 +64,15 @@ pub(crate) enum QueryPart {
     Churn,
 }
 
+/// The number of queries that are outstanding at a time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Concurrency {
+    One = 1,
+    Many = 32,
+}
+
 impl QueryPart {
-    pub(crate) const ALL: [Self; 24] = [
+    pub(crate) const ALL: [Self; 30] = [
         Self::Many,
         Self::Few,
         Self::Edns,
@@ -72,6 +82,12 @@ impl QueryPart {
         Self::Two,
         Self::CacheHit,
         Self::CacheMiss,
+        Self::StreamMiss(UpstreamTransport::Tcp, Concurrency::One),
+        Self::StreamMiss(UpstreamTransport::Tcp, Concurrency::Many),
+        Self::StreamMiss(UpstreamTransport::Tls, Concurrency::One),
+        Self::StreamMiss(UpstreamTransport::Tls, Concurrency::Many),
+        Self::StreamMiss(UpstreamTransport::Https, Concurrency::One),
+        Self::StreamMiss(UpstreamTransport::Https, Concurrency::Many),
         Self::Zone,
         Self::Nxdomain,
         Self::Rules,
@@ -101,6 +117,12 @@ impl QueryPart {
             Self::Two => "two",
             Self::CacheHit => "hit",
             Self::CacheMiss => "miss",
+            Self::StreamMiss(UpstreamTransport::Tcp, Concurrency::One) => "miss-tcp",
+            Self::StreamMiss(UpstreamTransport::Tcp, Concurrency::Many) => "miss-tcp-32",
+            Self::StreamMiss(UpstreamTransport::Tls, Concurrency::One) => "miss-tls",
+            Self::StreamMiss(UpstreamTransport::Tls, Concurrency::Many) => "miss-tls-32",
+            Self::StreamMiss(UpstreamTransport::Https, Concurrency::One) => "miss-https",
+            Self::StreamMiss(UpstreamTransport::Https, Concurrency::Many) => "miss-https-32",
             Self::Zone => "zone",
             Self::Nxdomain => "nxdomain",
             Self::Rules => "rules",
@@ -131,6 +153,24 @@ impl QueryPart {
             Self::Two => "local names, two workers, on the cores of the client",
             Self::CacheHit => "forwarded names, all in the cache",
             Self::CacheMiss => "forwarded names, each asked for once and then cached",
+            Self::StreamMiss(UpstreamTransport::Tcp, Concurrency::One) => {
+                "names forwarded over TCP, one at a time"
+            }
+            Self::StreamMiss(UpstreamTransport::Tcp, Concurrency::Many) => {
+                "names forwarded over TCP, 32 at a time"
+            }
+            Self::StreamMiss(UpstreamTransport::Tls, Concurrency::One) => {
+                "names forwarded over TLS, one at a time"
+            }
+            Self::StreamMiss(UpstreamTransport::Tls, Concurrency::Many) => {
+                "names forwarded over TLS, 32 at a time"
+            }
+            Self::StreamMiss(UpstreamTransport::Https, Concurrency::One) => {
+                "names forwarded over HTTPS, one at a time"
+            }
+            Self::StreamMiss(UpstreamTransport::Https, Concurrency::Many) => {
+                "names forwarded over HTTPS, 32 at a time"
+            }
             Self::Zone => "answers from a zone file, with EDNS",
             Self::Nxdomain => "NXDOMAIN from a zone file, with EDNS",
             Self::Rules => "cache hits beside acl, rewrite and template rules that do not match",
@@ -155,9 +195,12 @@ impl QueryPart {
     pub(crate) fn peer(self) -> &'static str {
         match self {
             Self::Tcp | Self::Zone | Self::Nxdomain => servers::KNOT,
-            Self::CacheHit | Self::CacheMiss | Self::Tls | Self::Https | Self::Handshake => {
-                servers::DNSDIST
-            }
+            Self::CacheHit
+            | Self::CacheMiss
+            | Self::StreamMiss(..)
+            | Self::Tls
+            | Self::Https
+            | Self::Handshake => servers::DNSDIST,
             _ if self == Self::Churn || self.compares_features() => servers::PORTOLAN,
             _ => servers::ECHO,
         }
@@ -176,6 +219,22 @@ impl QueryPart {
                 | Self::Household
                 | Self::HouseholdMiss
         )
+    }
+
+    /// Returns whether each name is asked for only once.
+    pub(crate) fn has_new_names(self) -> bool {
+        matches!(
+            self,
+            Self::CacheMiss | Self::StreamMiss(..) | Self::HouseholdMiss
+        )
+    }
+
+    /// Returns the connections over which the forwarders ask their upstream, unless they use UDP.
+    pub(crate) fn upstream_transport(self) -> Option<UpstreamTransport> {
+        match self {
+            Self::StreamMiss(transport, _) => Some(transport),
+            _ => None,
+        }
     }
 
     /// Returns whether the queries have an OPT record.
@@ -221,6 +280,7 @@ impl QueryPart {
         match self {
             Self::Few => LoadShape::Few,
             Self::Tcp => LoadShape::Tcp,
+            Self::StreamMiss(_, concurrency) => LoadShape::Sockets(concurrency as usize),
             Self::Tls => LoadShape::Encrypted(EncryptedTransport::Tls),
             Self::Https => LoadShape::Encrypted(EncryptedTransport::Https),
             Self::Handshake => LoadShape::Handshakes,
@@ -233,7 +293,7 @@ impl QueryPart {
     /// Returns the names to query in `round`.
     pub(crate) fn selection(self, names: &NameSet, round: u32) -> NameSelection {
         match self {
-            Self::CacheMiss | Self::HouseholdMiss => NameSelection::Unknown(round),
+            _ if self.has_new_names() => NameSelection::Unknown(round),
             Self::Nxdomain => NameSelection::Absent(names.count()),
             _ => NameSelection::Known(names.count()),
         }
@@ -241,11 +301,10 @@ impl QueryPart {
 
     /// Returns a name that the servers resolve, and its address.
     pub(crate) fn sample(self, names: &NameSet) -> (String, Ipv4Addr) {
-        match self {
-            Self::CacheMiss | Self::HouseholdMiss => {
-                (names::below_wildcard(9_999, 0), names::WILDCARD_ADDRESS)
-            }
-            _ => names.sample(),
+        if self.has_new_names() {
+            (names::below_wildcard(9_999, 0), names::WILDCARD_ADDRESS)
+        } else {
+            names.sample()
         }
     }
 }

@@ -242,15 +242,11 @@ fn warm_up(
     names: &NameSet,
     client: CpuAffinity,
 ) -> anyhow::Result<f64> {
-    let is_short = part.is_timed()
-        || matches!(
-            part,
-            QueryPart::Tcp | QueryPart::CacheMiss | QueryPart::HouseholdMiss
-        );
+    let is_short = part.is_timed() || part.has_new_names() || part == QueryPart::Tcp;
     let run = LoadSpec {
         server: server.address,
         shape: match part {
-            QueryPart::Tcp => LoadShape::Tcp,
+            QueryPart::Tcp | QueryPart::StreamMiss(..) => part.shape(PAUSE),
             _ => LoadShape::Many,
         },
         selection: part.selection(names, 0),

@@ -3,22 +3,23 @@
 use super::part::QueryPart;
 use super::rounds::WARM_UP_MILLISECONDS;
 use super::{LIST_NAMES, MILLISECONDS, ROUNDS};
+use crate::load::encrypted;
 use crate::machine::CpuAffinity;
 use crate::names::NameSet;
 use crate::options::Options;
 use crate::servers::features::{ForwarderFeature, HOUSEHOLD_NAMES};
 use crate::servers::{
     COREDNS, DNSDIST, DNSMASQ, ECHO, HICKORY, KNOT, MeasuredServer, NAMED, NSD, PORTOLAN,
-    PortolanVariant, RECURSOR, ServerPlacement, ServerRole, UNBOUND, USUAL_COREDNS, start_peer,
-    start_portolan,
+    PortolanVariant, RECURSOR, ServerPlacement, ServerRole, UNBOUND, USUAL_COREDNS,
+    UpstreamTransport, start_peer, start_portolan,
 };
 
 /// The running servers of a part, and the core for its client.
 pub(crate) struct ScenarioSetup {
     /// The servers that are measured.
     pub(crate) servers: Vec<MeasuredServer>,
-    /// Their upstream, in forwarding parts.
-    _upstream: Option<MeasuredServer>,
+    /// The servers behind them, in forwarding parts.
+    _upstreams: Vec<MeasuredServer>,
     /// The core that the client runs on.
     pub(crate) client: CpuAffinity,
 }
@@ -34,14 +35,15 @@ impl QueryPart {
         if forwarders.is_empty() {
             return self.start_local_servers(names, options);
         }
-        let upstream = start_upstream(names)?;
+        let (upstreams, upstream_port) = self.start_upstreams(names)?;
         let mut servers = Vec::new();
         for (name, feature) in [(PORTOLAN, None)].into_iter().chain(forwarders) {
             let cache_size = self.cache_size(name, names, options);
-            let role = ServerRole::Forwarder(upstream.address.port(), cache_size);
+            let role = ServerRole::Forwarder(upstream_port, cache_size);
             let placement = ServerPlacement {
                 encryption: self.encryption(),
                 feature,
+                upstream_transport: self.upstream_transport(),
                 ..ServerPlacement::on(CpuAffinity::Second)
             };
             if name == PORTOLAN {
@@ -59,9 +61,31 @@ impl QueryPart {
         }
         Ok(ScenarioSetup {
             servers,
-            _upstream: Some(upstream),
+            _upstreams: upstreams,
             client: CpuAffinity::First,
         })
+    }
+
+    /// Starts the servers behind the forwarders, and returns them with the port to ask. Knot DNS has no TLS or
+    /// HTTPS, so Unbound offers those in front of it.
+    fn start_upstreams(self, names: &NameSet) -> anyhow::Result<(Vec<MeasuredServer>, u16)> {
+        let knot = start_upstream(names)?;
+        let knot_port = knot.address.port();
+        let encryption = self
+            .upstream_transport()
+            .and_then(UpstreamTransport::encryption);
+        if encryption.is_none() {
+            return Ok((vec![knot], knot_port));
+        }
+        let placement = ServerPlacement {
+            encryption,
+            ..ServerPlacement::on(CpuAffinity::First)
+        };
+        let front = start_peer(UNBOUND, ServerRole::Forwarder(knot_port, 0), placement)?;
+        let (name, address) = names.sample();
+        front.await_answer(&name, address)?;
+        let port = encrypted::address(front.address).port();
+        Ok((vec![knot, front], port))
     }
 
     /// Returns the number of answers that the forwarder `name` may cache.
@@ -70,7 +94,7 @@ impl QueryPart {
             (Self::HouseholdMiss, _) => 0,
             // These caches must not fill. dnsdist would then store nothing, and dnsmasq would
             // search its whole cache for expired names before each eviction.
-            (Self::CacheMiss, DNSDIST | DNSMASQ) => {
+            (Self::CacheMiss | Self::StreamMiss(..), DNSDIST | DNSMASQ) => {
                 let rounds = options.rounds.unwrap_or(ROUNDS);
                 let milliseconds = options.milliseconds.unwrap_or(MILLISECONDS);
                 MAX_MISSES_PER_MILLISECOND
@@ -94,7 +118,10 @@ impl QueryPart {
                 &[UNBOUND, DNSDIST, DNSMASQ, NAMED, RECURSOR, HICKORY, COREDNS],
                 None,
             ),
-            Self::Tls | Self::Https | Self::Handshake => alike(&[UNBOUND, DNSDIST], None),
+            Self::StreamMiss(UpstreamTransport::Https, _) => alike(&[DNSDIST], None),
+            Self::StreamMiss(..) | Self::Tls | Self::Https | Self::Handshake => {
+                alike(&[UNBOUND, DNSDIST], None)
+            }
             Self::Log => alike(&[PORTOLAN, DNSMASQ, COREDNS], Some(Log)),
             Self::Blocklist => alike(&[PORTOLAN, DNSMASQ, UNBOUND], Some(Blocklist(list_names))),
             Self::Rules => vec![
@@ -172,7 +199,7 @@ impl QueryPart {
         }
         Ok(ScenarioSetup {
             servers,
-            _upstream: None,
+            _upstreams: Vec::new(),
             client,
         })
     }

@@ -7,7 +7,7 @@ use anyhow::bail;
 
 use super::features::{ForwarderFeature, LOG_FILE};
 use super::portolan::forwarding_directives;
-use super::{MeasuredServer, ServerCommand, ServerPlacement, ServerRole, echo};
+use super::{MeasuredServer, ServerCommand, ServerPlacement, ServerRole, UpstreamTransport, echo};
 use crate::load::encrypted::{self, EncryptedTransport};
 use crate::names::{NameSet, ZONE};
 
@@ -163,14 +163,23 @@ fn unbound(role: ServerRole<'_>, placement: ServerPlacement) -> anyhow::Result<S
     let command = ServerCommand::outside(UNBOUND, "unbound", placement)?;
     let (ip, port) = command.endpoint();
     let workers = placement.workers;
+    let (transport, server_name) = match placement.upstream_transport {
+        None => ("", String::new()),
+        Some(UpstreamTransport::Tcp) => ("  tcp-upstream: yes\n", String::new()),
+        Some(UpstreamTransport::Tls) => (
+            "  tls-upstream: yes\n  tls-cert-bundle: cert.pem\n",
+            format!("#{ZONE}"),
+        ),
+        Some(UpstreamTransport::Https) => bail!("Unbound cannot forward over HTTPS"),
+    };
     let role = match role {
         ServerRole::Local(names) | ServerRole::Zone(names) => {
             format!("  local-zone: \"{ZONE}.\" static\n{}", names.local_data())
         }
         ServerRole::Forwarder(upstream, _) => format!(
-            "  do-not-query-localhost: no\n  outgoing-range: 4096\n  \
+            "{transport}  do-not-query-localhost: no\n  outgoing-range: 4096\n  \
              num-queries-per-thread: 4096\n  msg-cache-size: 128m\n  rrset-cache-size: 256m\n\
-             forward-zone:\n  name: \".\"\n  forward-addr: 127.0.0.1@{upstream}\n{}",
+             forward-zone:\n  name: \".\"\n  forward-addr: 127.0.0.1@{upstream}{server_name}\n{}",
             placement.feature_text(|it| it.for_unbound(upstream)),
         ),
     };
@@ -258,9 +267,22 @@ fn dnsdist(
         Some(EncryptedTransport::Tls) => format!("addTLSLocal('{other}', 'cert.pem', 'key.pem')"),
         Some(EncryptedTransport::Https) => format!("addDOHLocal('{other}', 'cert.pem', 'key.pem')"),
     };
+    let verified =
+        format!("maxInFlight=1000, tls='openssl', subjectName='{ZONE}', caStore='cert.pem'");
+    let transport = match placement.upstream_transport {
+        None => "sockets=64".to_owned(),
+        Some(UpstreamTransport::Tcp) => "maxInFlight=1000, tcpOnly=true".to_owned(),
+        Some(UpstreamTransport::Tls) => verified,
+        Some(UpstreamTransport::Https) => format!("{verified}, dohPath='/dns-query'"),
+    };
+    // By default, ten threads share the connections to upstreams.
+    let threads = match placement.upstream_transport {
+        Some(_) => "setMaxTCPClientThreads(1)\nsetOutgoingDoHWorkerThreads(1)\n",
+        None => "",
+    };
     let configuration = format!(
-        "{DNSDIST_SETTINGS}setLocal('{address}')\n\
-         newServer{{address='127.0.0.1:{upstream}', sockets=64, healthCheckMode='up'}}\n{cache}{tls}"
+        "{DNSDIST_SETTINGS}{threads}setLocal('{address}')\n\
+         newServer{{address='127.0.0.1:{upstream}', {transport}, healthCheckMode='up'}}\n{cache}{tls}"
     );
     let command = command.arguments("--supervised --disable-syslog -C dnsdist.conf");
     Ok(command.file("dnsdist.conf", &configuration))

@@ -7,7 +7,7 @@ use super::features::{
     ForwarderFeature, HOUSEHOLD_NAMES, LIST_FILE, SERVICES_FILE, block_list, household_commands,
     service_catalog, service_name,
 };
-use super::{MeasuredServer, ServerCommand, ServerPlacement, ServerRole};
+use super::{MeasuredServer, ServerCommand, ServerPlacement, ServerRole, UpstreamTransport};
 use crate::load::encrypted::{self, EncryptedTransport};
 use crate::machine::CpuAffinity;
 use crate::names::ZONE;
@@ -149,7 +149,15 @@ pub(super) fn forwarding_directives(
         _ => format!("cache 3600 {{\n success {cache_size}\n }}\n"),
     };
     let feature = placement.feature_text(|feature| feature.directives(upstream));
-    format!("{cache}{feature}forward . 127.0.0.1:{upstream}")
+    let address = format!("127.0.0.1:{upstream}");
+    let verification = format!("{{\n tls cert.pem\n tls_servername {ZONE}\n }}");
+    let target = match placement.upstream_transport {
+        None => address,
+        Some(UpstreamTransport::Tcp) => format!("{address} {{\n force_tcp\n }}"),
+        Some(UpstreamTransport::Tls) => format!("tls://{address} {verification}"),
+        Some(UpstreamTransport::Https) => format!("https://{address} {verification}"),
+    };
+    format!("{cache}{feature}forward . {target}")
 }
 
 /// The report name of Portolan with the default configuration.

@@ -3,9 +3,10 @@
 use super::QueryLimit::{Cost, Memory, P50, P99, Responses};
 use super::ResourceLimit::{AtLeastPeer, AtMost, Ratio};
 use super::{QueryTargets, ResourceLimit, ResourceTargets};
+use crate::queries::part::Concurrency;
 use crate::queries::part::QueryPart::{
     Blocklist, CacheHit, CacheMiss, Churn, Clients, Few, Forwards, Household, HouseholdMiss, Https,
-    Large, Latency, Log, Many, Nxdomain, QueryHistory, Rules, Tls, Zone,
+    Large, Latency, Log, Many, Nxdomain, QueryHistory, Rules, StreamMiss, Tls, Zone,
 };
 use crate::queries::resources::{
     ANSWER_COST, BYTES_PER_NAME, BYTES_PER_ZONE, DISK_PER_QUERY, LIST_MIB, MEMORY_PER_QUERY,
@@ -13,6 +14,7 @@ use crate::queries::resources::{
 };
 use crate::servers::{
     COREDNS, DNSDIST, ECHO, KNOT, NO_METRICS, NO_SEGMENTS, NSD, PORTOLAN, UNBOUND, USUAL_COREDNS,
+    UpstreamTransport,
 };
 
 /// The targets of the parts that run in rounds, in table order.
@@ -34,6 +36,24 @@ pub(super) const TARGETS: &[QueryTargets] = &[
         Responses(1.0, DNSDIST), Responses(1.2, UNBOUND), Responses(3.5, COREDNS),
     ]),
     (CacheMiss, "cache miss", PORTOLAN, &[Responses(1.0, DNSDIST), Responses(2.7, COREDNS)]),
+    (StreamMiss(UpstreamTransport::Tcp, Concurrency::One), "miss over TCP, one at a time", PORTOLAN, &[
+        Responses(1.2, DNSDIST), Responses(1.2, UNBOUND),
+    ]),
+    (StreamMiss(UpstreamTransport::Tcp, Concurrency::Many), "miss over TCP, 32 at a time", PORTOLAN, &[
+        Responses(1.2, DNSDIST), Responses(1.2, UNBOUND),
+    ]),
+    (StreamMiss(UpstreamTransport::Tls, Concurrency::One), "miss over TLS, one at a time", PORTOLAN, &[
+        Responses(1.2, DNSDIST), Responses(1.2, UNBOUND),
+    ]),
+    (StreamMiss(UpstreamTransport::Tls, Concurrency::Many), "miss over TLS, 32 at a time", PORTOLAN, &[
+        Responses(1.2, DNSDIST), Responses(1.2, UNBOUND),
+    ]),
+    (StreamMiss(UpstreamTransport::Https, Concurrency::One), "miss over HTTPS, one at a time", PORTOLAN, &[
+        Responses(1.2, DNSDIST),
+    ]),
+    (StreamMiss(UpstreamTransport::Https, Concurrency::Many), "miss over HTTPS, 32 at a time", PORTOLAN, &[
+        Responses(1.2, DNSDIST),
+    ]),
     (Zone, "zone answer", PORTOLAN, &[Responses(1.0, KNOT), Responses(1.0, NSD)]),
     (Nxdomain, "zone NXDOMAIN", PORTOLAN, &[Responses(1.0, KNOT), Responses(1.0, NSD)]),
     (Rules, "cache hit, 3 rules", "portolan, 3 rules", &[
