@@ -188,10 +188,15 @@ pub(crate) fn is_localhost(name: &Name) -> bool {
     name.labels().last() == Some(b"localhost")
 }
 
+/// Returns whether a name spells an IPv4 address.
+pub(crate) fn is_address(name: &Name) -> bool {
+    name.labels().flatten().all(u8::is_ascii_digit) && name.labels().count() == 4
+}
+
 /// Returns whether a host is neither an address, nor a word such as `_` or `*`, which people write for a site
 /// without a name.
 fn is_meant_as_name(host: &str) -> bool {
-    let is_address = host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
+    let is_numeric = host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
         || host.parse::<SocketAddr>().is_ok();
-    host.contains(char::is_alphanumeric) && !is_address
+    host.contains(char::is_alphanumeric) && !is_numeric
 }

@@ -50,7 +50,7 @@ pub(crate) struct ReaderSettings {
     /// The sentence that says how to give the directive a variable.
     pub(crate) variable_remedy: &'static str,
     pub(crate) domains: Vec<Name>,
-    /// Whether the rules of Traefik for `localhost` count, as they do in Joyride.
+    /// Whether the rules of Traefik for addresses and `localhost` count, as they do in Joyride.
     pub(crate) serves_localhost: bool,
     /// Whether a path without sites is a problem.
     pub(crate) expects_sites: bool,

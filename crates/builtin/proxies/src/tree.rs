@@ -10,7 +10,7 @@ use portolan_proto::Name;
 use crate::MAX_NAMES;
 use crate::caddy::{self, CaddyFile};
 use crate::environment::EnvVariables;
-use crate::findings::{Findings, Omission, OmissionCause, is_localhost};
+use crate::findings::{Findings, Omission, OmissionCause, is_address, is_localhost};
 use crate::includes::IncludeListing;
 use crate::layout::{Evidence, Layout};
 use crate::nginx::{self, NginxFile};
@@ -26,7 +26,7 @@ pub(crate) struct ConfigTree {
     pub(crate) variables: Arc<EnvVariables>,
     /// The domains that complete names such as `jellyfin.*`.
     pub(crate) domains: Vec<Name>,
-    /// Whether the rules of Traefik for `localhost` and the names below it count.
+    /// Whether the rules of Traefik for addresses, `localhost` and the names below it count.
     pub(crate) serves_localhost: bool,
 }
 
@@ -117,8 +117,9 @@ impl ConfigTree {
                 ConfigFile::Traefik { root_index, names } if *root_index == root => names,
                 _ => continue,
             };
-            let is_served =
-                |routed: &&RoutedName| self.serves_localhost || !is_localhost(&routed.name);
+            let is_served = |routed: &&RoutedName| {
+                self.serves_localhost || !(is_localhost(&routed.name) || is_address(&routed.name))
+            };
             for routed in names.iter().filter(is_served) {
                 let place = Place {
                     file: Arc::clone(path),

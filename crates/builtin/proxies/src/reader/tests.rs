@@ -354,8 +354,9 @@ async fn a_name_of_traefik_has_its_line_and_scheme() {
 }
 
 #[tokio::test]
-async fn a_rule_of_traefik_for_localhost_gives_no_name() {
-    let rule = TRAEFIK_A.replace("org`)", "org`) || Host(`localhost`) || Host(`a.localhost`)");
+async fn a_rule_of_traefik_for_localhost_or_an_address_gives_no_name() {
+    let others = "org`) || Host(`localhost`) || Host(`a.localhost`) || Host(`192.0.2.5`)";
+    let rule = TRAEFIK_A.replace("org`)", others);
     assert_eq!(ProxyFixture::new(&[("a.yml", &rule)]).summary().await, "a");
 }
 
