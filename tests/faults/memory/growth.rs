@@ -5,8 +5,8 @@ use hickory_proto::rr::RecordType;
 use portolan_testkit::http;
 use serde_json::json;
 
-use super::fixture::{LIMIT, LimitedServer, Outcome, REFUSAL};
-use super::inputs::{self, address};
+use super::fixture::{LIMIT, LimitedServer, Outcome, REFUSAL, repeated};
+use super::inputs::{self, Input, address};
 use crate::problems::{await_cleared, await_raised};
 
 /// A limit that small inputs exceed, which keeps these tests quick.
@@ -99,6 +99,24 @@ fn sites_that_do_not_fit_leave_the_others_their_names() -> anyhow::Result<()> {
     site.server
         .ports
         .await_address("h1.example.org", [192, 0, 2, 1])
+}
+
+#[test]
+#[ignore = "needs cgroups, idle-cores"]
+fn files_of_a_proxy_that_do_not_fit_are_one_problem() -> anyhow::Result<()> {
+    let mut site = start()?;
+    let comments = repeated("# A comment.\n", 200_000);
+    let mut input = Input::new("proxy-names @files/caddy {;address 192.0.2.1;}");
+    for number in 0..300 {
+        let text = format!("h{number}.example.org {{\n}}\n{comments}");
+        input = input.file(&format!("caddy/{number:03}.caddy"), text);
+    }
+    ensure!(site.load(&input.serving("h299.example.org"))? == Outcome::Refused);
+    let (_, status) = site.run("status @server")?;
+    ensure!(status.matches("cannot be read").count() == 1, "{status}");
+    site.server
+        .ports
+        .await_address("h0.example.org", [192, 0, 2, 1])
 }
 
 #[test]

@@ -6,11 +6,12 @@
 //! code path. Disk access and parsing run on the blocking pool.
 
 use std::collections::BTreeSet;
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use portolan_memory::NotEnoughMemory;
 use portolan_problems::ProblemReporter;
 use portolan_runtime::clock;
 use tokio::time::Instant;
@@ -90,15 +91,17 @@ impl FileMonitor {
             let list = |path: &String| paths::list(path, &target.selection);
             target.paths.iter().map(list).collect()
         };
-        self.scan_with(list_all, parse).await
+        self.scan_with(list_all, move |path, text| Ok(parse(path, text)))
+            .await
     }
 
     /// Scans like [`scan`](Self::scan), but `list` returns the listing of each path, and may block. This
-    /// suits formats whose files name each other.
+    /// suits formats whose files name each other. A file that `parse` refuses counts as unreadable, so later
+    /// scans try it again.
     pub async fn scan_with<P: Send + 'static>(
         &mut self,
         list: impl FnOnce() -> Vec<PathListing> + Send + 'static,
-        parse: impl Fn(&str, &[u8]) -> P + Send + 'static,
+        parse: impl FnMut(&str, &[u8]) -> Result<P, NotEnoughMemory> + Send + 'static,
     ) -> Result<FileScanResult<P>, FileTaskError> {
         let before = self.unreadable_paths();
         let listings = self.list_paths(list).await?;
@@ -258,7 +261,7 @@ impl FileMonitor {
     async fn load<P: Send + 'static>(
         &mut self,
         requests: Vec<FileReadRequest>,
-        parse: impl Fn(&str, &[u8]) -> P + Send + 'static,
+        mut parse: impl FnMut(&str, &[u8]) -> Result<P, NotEnoughMemory> + Send + 'static,
     ) -> Result<Vec<LoadedFile<P>>, FileTaskError> {
         if requests.is_empty() {
             return Ok(Vec::new());
@@ -269,7 +272,7 @@ impl FileMonitor {
         let attempts: Vec<_> = blocking(move || {
             let attempt = |request: FileReadRequest| {
                 let (outcome, parsed) =
-                    read_and_parse(&request, max_size, accepts_partial, &writers, &parse);
+                    read_and_parse(&request, max_size, accepts_partial, &writers, &mut parse);
                 (request, outcome, parsed)
             };
             requests.into_iter().map(attempt).collect()
@@ -343,7 +346,7 @@ fn read_and_parse<P>(
     max_size: u64,
     accepts_partial: bool,
     writers: &OpenWriterDetector,
-    parse: &impl Fn(&str, &[u8]) -> P,
+    parse: &mut impl FnMut(&str, &[u8]) -> Result<P, NotEnoughMemory>,
 ) -> (FileReadStatus, Option<P>) {
     let is_writing = || writers.is_writing(Path::new(&*request.path), clock::now());
     if is_writing() {
@@ -353,10 +356,10 @@ fn read_and_parse<P>(
         Ok(_) if is_writing() => (FileReadStatus::OpenForWriting, None),
         Ok(FileReadResult::Unsettled) => (FileReadStatus::Unsettled, None),
         Ok(FileReadResult::Unchanged(seen)) => (FileReadStatus::Read(seen), None),
-        Ok(FileReadResult::Changed { seen, text }) => (
-            FileReadStatus::Read(seen),
-            Some(parse(&request.path, &text)),
-        ),
+        Ok(FileReadResult::Changed { seen, text }) => match parse(&request.path, &text) {
+            Ok(parsed) => (FileReadStatus::Read(seen), Some(parsed)),
+            Err(error) => (FileReadStatus::Failed(io::Error::from(error).into()), None),
+        },
         // The file existed a moment ago. The next scan determines what happened to it.
         Err(FileReadError::Io(error)) if error.kind() == ErrorKind::NotFound => {
             (FileReadStatus::Unsettled, None)

@@ -15,6 +15,7 @@ use portolan_file_watch::paths::{
 use portolan_file_watch::{
     FileMonitor, FileMonitorConfig, FileScanResult, FileTaskError, PathErrorKind, blocking,
 };
+use portolan_memory::GrowthBudget;
 use portolan_proto::Name;
 use portolan_runtime::clock;
 use portolan_state::StateDirectory;
@@ -111,6 +112,9 @@ struct FileOwner {
 
 /// The maximum number of rounds in one scan. The next scan goes on with any includes that are left.
 const MAX_SCAN_ROUNDS: usize = MAX_DEPTH + 1;
+
+/// The most memory that a file takes without its content, here and in the monitor.
+const FILE_BYTES: usize = 800;
 
 /// The time after which sites that did not fit are tried again. The memory may be short only for a moment.
 const MEMORY_RETRY_DELAY: Duration = Duration::from_secs(15);
@@ -329,9 +333,14 @@ impl ProxyReader {
             self.monitor.skip_settling();
         }
         let variables = self.environment.variables();
+        let mut budget = GrowthBudget::new(self.tree.files.len() * FILE_BYTES);
         let parse = move |path: &str, text: &[u8]| {
-            let owner = owners.get(path)?;
-            Some(ParsedFile::parse(*owner, path, text, &variables))
+            let Some(owner) = owners.get(path) else {
+                return Ok(None);
+            };
+            let parsed = ParsedFile::parse(*owner, path, text, &variables);
+            budget.spend(FILE_BYTES + parsed.memory())?;
+            Ok(Some(parsed))
         };
         let scan = self.monitor.scan_with(|| listings, parse).await?;
         self.store(scan);
@@ -407,6 +416,20 @@ impl ProxyReader {
 }
 
 impl ParsedFile {
+    /// Estimates the memory of the content.
+    fn memory(&self) -> usize {
+        match self {
+            Self::NginxOrCaddy(ConfigFile::Nginx(file), _) => file.memory(),
+            Self::NginxOrCaddy(ConfigFile::Caddy(file), _) => file.size(),
+            Self::Traefik(_, Ok(routers)) => routers
+                .names
+                .iter()
+                .map(|routed| size_of_val(routed) + routed.name.as_wire().len())
+                .sum(),
+            Self::NginxOrCaddy(ConfigFile::Traefik { .. }, _) | Self::Traefik(_, Err(_)) => 0,
+        }
+    }
+
     fn parse(owner: FileOwner, path: &str, text: &[u8], variables: &EnvVariables) -> Self {
         match owner.proxy {
             Proxy::Nginx => {

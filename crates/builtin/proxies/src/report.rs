@@ -101,15 +101,20 @@ impl SiteProblemReporter {
         tree: &ConfigTree,
         bad_files: &[&Arc<str>],
     ) {
+        let mut errors = monitor.errors();
+        // One file stands for all that do not fit into the memory.
+        let first_refused = errors.iter().find(|error| is_refused(error)).cloned();
+        let is_repeated =
+            |error: &PathError| is_refused(error) && Some(error) != first_refused.as_ref();
         if !self.expects_sites {
-            monitor.report(|_| true);
+            monitor.report(|error| !is_repeated(error));
             return;
         }
         let is_missing = |error: &PathError| error.kind == PathErrorKind::Missing;
         monitor.report(|error| {
-            error.kind != PathErrorKind::Empty && !is_missing(error) && !is_forbidden(error)
+            let has_own_problem = is_missing(error) || is_forbidden(error);
+            error.kind != PathErrorKind::Empty && !has_own_problem && !is_repeated(error)
         });
-        let mut errors = monitor.errors();
         errors.retain(|error| error.kind != PathErrorKind::Empty);
         let missing = errors
             .iter()
@@ -140,6 +145,13 @@ fn is_forbidden(error: &PathError) -> bool {
     matches!(
         error.kind,
         PathErrorKind::Unreadable(ErrorKind::PermissionDenied, _)
+    )
+}
+
+fn is_refused(error: &PathError) -> bool {
+    matches!(
+        error.kind,
+        PathErrorKind::Unreadable(ErrorKind::OutOfMemory, _)
     )
 }
 

@@ -69,7 +69,7 @@ impl CaddyFile {
     }
 
     /// Returns the size of the file in bytes.
-    pub(super) fn size(&self) -> usize {
+    pub(crate) fn size(&self) -> usize {
         self.text.len()
     }
 

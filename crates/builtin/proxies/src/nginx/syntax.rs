@@ -77,6 +77,22 @@ impl NginxFile {
         let statements = parser.http.or(top_level).unwrap_or_default().into();
         (Self { statements }, error)
     }
+
+    /// Estimates the memory of the statements.
+    pub(crate) fn memory(&self) -> usize {
+        self.statements.iter().map(Statement::memory).sum()
+    }
+}
+
+impl Statement {
+    fn memory(&self) -> usize {
+        let of_content = match self {
+            Self::Include { pattern: text, .. } | Self::ServerName { name: text, .. } => text.len(),
+            Self::Server(statements) => statements.iter().map(Self::memory).sum(),
+            Self::Listen(_) => 0,
+        };
+        size_of::<Self>() + of_content
+    }
 }
 
 impl Parser<'_> {
