@@ -112,6 +112,17 @@ fn names_of_another_member_are_attributed_to_it_even_when_it_is_unreachable() ->
         "name=wiki.example.org",
         "member_away",
         &expected,
+    )?;
+
+    let emptied = EngineFixture::start()?;
+    let attic = member("attic", ports[1], ports[0]);
+    let _attic = start(&emptied, &format!("host_ip 192.0.2.11\n{attic}"))?;
+    await_explanation(
+        server.ports.health,
+        "name=wiki.example.org",
+        "removed",
+        "wiki.example.org is not a local name. Container app on attic had this name until # s ago. \
+         Clients get no answer.",
     )
 }
 

@@ -30,13 +30,13 @@ pub fn withdrawn(view: &ServerView, id: &str) -> Option<(usize, SystemTime)> {
     Some((gone.len(), gone.first()?.time))
 }
 
-/// Returns whether `source` belongs to a cluster member that is not alive.
+/// Returns whether `source` belongs to a host on which no member is alive. A restart replaces the member.
 pub fn is_member_unreachable(view: &ServerView, source: &RecordSource) -> bool {
-    let RecordSource::Remote { member, .. } = source else {
+    let Some(host) = source.remote_host() else {
         return false;
     };
     let members = view.clusters.members();
     !members
         .iter()
-        .any(|other| *other.id == **member && other.state.is_live() && !other.behind)
+        .any(|other| *other.name == *host && other.state.is_live() && !other.behind)
 }
