@@ -45,7 +45,7 @@ fn a_path_without_sites_is_a_problem() -> anyhow::Result<()> {
 fn an_unknown_variable_is_a_problem_and_the_other_names_are_served() -> anyhow::Result<()> {
     let text = format!("{SITE}docs.{{$DOMAIN}} {{\n}}\n");
     let site = serve(DIRECTIVE, &[("Caddyfile", &text)])?;
-    await_raised(&site, "skipped_proxy_names", "PROXY_ENV to DOMAIN=")?;
+    await_raised(&site, "skipped_proxy_names", "PROXY_ENV=DOMAIN=")?;
     let explained = api_get(&site, "explain?name=docs.example.org")?;
     ensure!(
         explained["problems"][0]["code"] == "skipped_proxy_names",

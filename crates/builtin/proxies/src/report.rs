@@ -241,7 +241,7 @@ fn describe(cause: &OmissionCause, place: &Place) -> (ProblemKind, String, Strin
         OmissionCause::Variable(variable) => {
             let title = name(&format!("it needs the variable {variable}"));
             let remedy = format!(
-                "Set PROXY_ENV to {variable}= and the value that the proxy has, which may be empty. With Compose, put that into .env, and run docker compose up -d."
+                "Set PROXY_ENV={variable}=VALUE, with the value that the proxy has, which may be empty. With Compose, put that into .env, and run docker compose up -d."
             );
             return (SKIPPED_PROXY_NAMES, title, remedy);
         }
