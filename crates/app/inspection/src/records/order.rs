@@ -75,28 +75,24 @@ impl OpenListings {
         }
     }
 
-    /// Returns the listing for the page that starts `after` a name. One of an earlier version must have stopped
-    /// there. Any other request ends it, so that a client sees all names that existed at its first page.
+    /// Returns the newest listing for the page that starts `after` a name. One of an earlier version must have
+    /// stopped there, so that a client that starts anew sees all names.
     pub(super) fn get(&self, id: &ListingId, after: Option<&Name>) -> Option<Arc<OpenListing>> {
-        let mut open = self.open.lock();
-        let index = open
+        let after = after.map(Name::to_string);
+        let is_continued = |listing: &OpenListing| {
+            listing.id.filter == id.filter && after.is_some() && *listing.position.lock() == after
+        };
+        self.open
+            .lock()
             .iter()
-            .position(|listing| listing.id.filter == id.filter)?;
-        let listing = Arc::clone(open.get(index)?);
-        let is_continued =
-            after.is_some_and(|after| *listing.position.lock() == Some(after.to_string()));
-        if listing.id == *id || is_continued {
-            return Some(listing);
-        }
-        open.remove(index);
-        None
+            .rfind(|listing| listing.id == *id || is_continued(listing))
+            .cloned()
     }
 
-    /// Adds a listing, in the place of any with the same filter.
+    /// Adds a listing, in the place of the oldest if there are too many.
     pub(super) fn add(&self, listing: OpenListing) {
         let id = listing.id.clone();
         let mut open = self.open.lock();
-        open.retain(|other| other.id.filter != id.filter);
         if open.len() == MAX_OPEN_LISTINGS {
             open.pop_front();
         }
