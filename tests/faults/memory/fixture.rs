@@ -137,6 +137,11 @@ impl LimitedServer {
     /// Stops the server, and starts it again under `limit` with the same state and the inputs of [`Self::load`].
     pub(super) fn restart(&mut self, limit: usize) -> anyhow::Result<()> {
         self.server.end()?;
+        self.start_again(limit)
+    }
+
+    /// Starts a server that has ended, as [`Self::restart`] does.
+    pub(super) fn start_again(&mut self, limit: usize) -> anyhow::Result<()> {
         self.group = MemoryGroup::new(limit)?;
         let command = server_command(&self.group, &self.binary, &self.state)?;
         self.server = TestServer::launch(command, &self.corefile)?;
@@ -230,6 +235,11 @@ impl LimitedServer {
         fs::create_dir_all(path.parent().context("no directory")?)?;
         fs::write(&path, content)?;
         Ok(path.display().to_string())
+    }
+
+    /// Removes a file that [`Self::write`] has written.
+    pub(super) fn remove(&self, name: &str) -> anyhow::Result<()> {
+        Ok(fs::remove_file(self.state.path().join(name))?)
     }
 
     /// Runs a command, and returns whether it has succeeded, with its output. DNS must still answer.

@@ -103,6 +103,35 @@ fn sites_that_do_not_fit_leave_the_others_their_names() -> anyhow::Result<()> {
 
 #[test]
 #[ignore = "needs cgroups, idle-cores"]
+fn removing_sites_from_a_full_server_makes_room_for_the_others() -> anyhow::Result<()> {
+    let mut site = start()?;
+    let input = inputs::sites(30_000);
+    ensure!(site.load(&input)? == Outcome::Refused);
+    for (name, _) in &input.files[..260] {
+        site.remove(name)?;
+    }
+    await_cleared(&site.server, "file_too_large")?;
+    ensure!(site.await_outcome(&input)? == Outcome::Served);
+    Ok(())
+}
+
+#[test]
+#[ignore = "needs cgroups, idle-cores"]
+fn stored_sites_that_no_longer_fit_are_refused() -> anyhow::Result<()> {
+    let mut site = LimitedServer::start("", &[])?;
+    let input = inputs::sites(40_000);
+    ensure!(site.load(&input)? == Outcome::Served);
+    site.server.end()?;
+    for (name, _) in &input.files {
+        site.remove(name)?;
+    }
+    site.start_again(LOW_LIMIT)?;
+    ensure!(site.await_outcome(&input)? == Outcome::Refused);
+    Ok(())
+}
+
+#[test]
+#[ignore = "needs cgroups, idle-cores"]
 fn files_of_a_proxy_that_do_not_fit_are_one_problem() -> anyhow::Result<()> {
     let mut site = start()?;
     let comments = repeated("# A comment.\n", 200_000);

@@ -2,7 +2,7 @@
 //!
 //! The names are the `host` matchers of the configuration that Caddy makes of the file. But a wildcard site with
 //! such matchers gives only those: people write it for its certificate, and other names should stay public. The
-//! same holds while a part of the site cannot be read, because that may have the matchers.
+//! same holds while a part of the site is missing or cannot be read, because that may have the matchers.
 
 mod address;
 mod imports;
@@ -121,9 +121,8 @@ impl<'t> SiteCollector<'t> {
 
 impl<'t> SiteBlock<'t> {
     fn add_names(&self, routes: &[&Routes<'t>], tree: &ConfigTree, findings: &mut Findings<'_>) {
-        let may_have_host_matchers = routes
-            .iter()
-            .any(|routes| !routes.hosts.is_empty() || routes.has_gap);
+        let has_host_matchers = routes.iter().any(|routes| !routes.hosts.is_empty());
+        let has_gap = routes.iter().any(|routes| routes.has_gap);
         let addresses: Vec<_> = self
             .addresses
             .iter()
@@ -131,8 +130,11 @@ impl<'t> SiteBlock<'t> {
             .collect();
         let mut has_unlisted_names = false;
         for (address, word) in &addresses {
-            if address.host.is_empty() || (address.host.contains('*') && may_have_host_matchers) {
+            let is_wildcard = address.host.contains('*');
+            if address.host.is_empty() || (is_wildcard && has_host_matchers) {
                 has_unlisted_names = true;
+            } else if is_wildcard && has_gap {
+                findings.omit(OmissionCause::DoubtfulWildcard, word.place());
             } else {
                 address.add_to(findings, word.place());
             }

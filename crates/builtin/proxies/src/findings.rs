@@ -43,6 +43,8 @@ pub(crate) enum OmissionCause {
     Placeholder,
     /// The names are selected by a regular expression, a header or another condition.
     Expression,
+    /// The site has a wildcard, and a part that is unknown and may have host matchers.
+    DoubtfulWildcard,
     /// The name is not valid, for this reason.
     InvalidName(String),
     /// The line is outside of all sites.
@@ -159,6 +161,7 @@ impl OmissionCause {
             Self::NoDomain => "domain",
             Self::Placeholder => "placeholder",
             Self::Expression => "expression",
+            Self::DoubtfulWildcard => "wildcard",
             Self::StrayLine => "outside of a site",
             Self::Include(_) | Self::OutsideOfNamedSite => "include",
             Self::Loop => "loop",

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use portolan_file_watch::paths::{
-    self, DirectoryScanMode, FileSelectionRules, PathListing, is_absent,
+    self, DirectoryScanMode, FileSelectionRules, ListedFile, PathListing, is_absent,
 };
 use portolan_file_watch::{
     FileMonitor, FileMonitorConfig, FileScanResult, FileTaskError, PathErrorKind, blocking,
@@ -73,8 +73,8 @@ pub(crate) struct ProxyReader {
     /// The time at which the sites that did not fit into the memory are tried again.
     retry_at: Option<Instant>,
     is_first_scan: bool,
-    /// The place of the store, until the first scan has opened that.
-    state_directory: Option<StateDirectory>,
+    /// The place and the variant of the store, until the first scan has opened that.
+    unopened_store: Option<(StateDirectory, String)>,
     store: Option<SiteStore>,
     /// The user as which the files were last read.
     user: Uid,
@@ -119,9 +119,23 @@ const FILE_BYTES: usize = 800;
 /// The time after which sites that did not fit are tried again. The memory may be short only for a moment.
 const MEMORY_RETRY_DELAY: Duration = Duration::from_secs(15);
 
+impl ReaderSettings {
+    /// Returns the settings that complete names, each on a line after a line break.
+    fn store_variant(&self) -> String {
+        let domains = self.domains.iter().map(|domain| format!("\n{domain}"));
+        let variables = self
+            .variables
+            .iter()
+            .map(|(name, value)| format!("\n{name}={value}"));
+        let env_files = self.env_files.iter().map(|path| format!("\n{path}"));
+        domains.chain(variables).chain(env_files).collect()
+    }
+}
+
 impl ProxyReader {
     pub(crate) fn new(settings: ReaderSettings) -> Self {
         let plugin = settings.monitor.plugin;
+        let variant = settings.store_variant();
         let env_monitor = FileMonitorConfig {
             kind: "environment file",
             missing: "environment file does not exist yet",
@@ -154,7 +168,9 @@ impl ProxyReader {
             is_search_due: true,
             retry_at: None,
             is_first_scan: true,
-            state_directory: settings.state_directory,
+            unopened_store: settings
+                .state_directory
+                .map(|directory| (directory, variant)),
             store: None,
             user: geteuid(),
             broken: BTreeSet::new(),
@@ -193,7 +209,9 @@ impl ProxyReader {
             let tree = Arc::clone(&self.tree);
             let search = latest.insert(blocking(move || tree.search()).await?);
             let patterns = std::mem::take(&mut search.patterns);
-            if !Arc::make_mut(&mut self.tree).set_includes(patterns) {
+            let tree = Arc::make_mut(&mut self.tree);
+            tree.mark_roots_with_sites(search);
+            if !tree.set_includes(patterns) {
                 break;
             }
         }
@@ -204,14 +222,18 @@ impl ProxyReader {
         }
 
         if let Some(search) = &mut latest {
+            self.reporter.find_empty_roots(&self.tree, search);
+            self.add_earlier_sites(search);
             let has_refused = search.limit_memory(&served.collect());
             self.retry_at = has_refused.then(|| clock::now() + MEMORY_RETRY_DELAY);
-            self.reporter.report_omissions(&self.tree, search);
+            self.reporter.report_omissions(search);
             if let Some((metrics, gauges)) = &self.metrics {
                 metrics.reloads.inc();
                 gauges.set(search.name_count, self.bad_routers.values().sum());
             }
-            self.add_earlier_sites(search);
+            if let Some(store) = &mut self.store {
+                store.replace(&search.sites);
+            }
         }
         let with_bad_routers = self.bad_routers.iter().filter(|(_, count)| **count > 0);
         let bad_files: Vec<_> = with_bad_routers
@@ -234,9 +256,9 @@ impl ProxyReader {
     /// Forgets the sites from before the start for each root that has now been read completely. Returns whether
     /// there were any.
     async fn forget_earlier_sites(&mut self) -> Result<bool, FileTaskError> {
-        if let Some(directory) = self.state_directory.take() {
+        if let Some((directory, variant)) = self.unopened_store.take() {
             let roots = self.tree.roots.iter().map(|root| Arc::clone(&root.path));
-            self.store = Some(SiteStore::open(directory, roots.collect()).await?);
+            self.store = Some(SiteStore::open(directory, roots.collect(), variant).await?);
         }
         let Some(store) = &mut self.store else {
             return Ok(false);
@@ -250,6 +272,7 @@ impl ProxyReader {
                 .as_ref()
                 .is_none_or(|layout| layout.evidence == Evidence::None);
             (has_no_files && is_unrecognized)
+                || !self.environment.has_read_all()
                 || self.broken.iter().any(|file| root.contains(file))
                 || errors
                     .iter()
@@ -263,7 +286,7 @@ impl ProxyReader {
         }))
     }
 
-    /// Completes a search with the sites from before the start whose files cannot be read, and stores the result.
+    /// Completes a search with the sites from before the start whose files cannot be read.
     fn add_earlier_sites(&mut self, search: &mut SiteSearch) {
         let Some(store) = &mut self.store else {
             return;
@@ -275,11 +298,10 @@ impl ProxyReader {
                 && !self.broken.contains(file)
                 && !incomplete.contains(file)
         };
-        let unread = store
-            .earlier_sites()
-            .filter(|site| !is_intact(&site.place.file));
-        search.add_missing(unread);
-        store.replace(&search.sites);
+        if self.environment.has_read_all() {
+            store.forget_files(is_intact);
+        }
+        search.add_missing(store.earlier_sites());
     }
 
     /// Updates the inotify watches to the paths that the last scan depended on.
@@ -401,7 +423,7 @@ impl ProxyReader {
             ParsedFile::Traefik(_, Err(error)) => {
                 let has_names =
                     matches!(old, Some(ConfigFile::Traefik { names, .. }) if !names.is_empty());
-                let may_be_stored = self.store.is_some() || self.state_directory.is_some();
+                let may_be_stored = self.store.is_some() || self.unopened_store.is_some();
                 self.traefik_reporter
                     .broken(path, &error, has_names || may_be_stored);
                 return false;
@@ -457,14 +479,10 @@ impl RootListings {
             let mut root = root.clone();
             let listing = match Layout::detect(Path::new(&*root.path), proxy) {
                 Ok(layout) if let Some(lost) = root.lost_layout(layout.as_ref()) => {
-                    match fs::read_dir(&lost.home) {
-                        Err(error) if !is_absent(&error) => PathListing::Unreadable(error),
-                        _ => PathListing::Missing,
-                    }
+                    list_lost_home(&lost.home)
                 }
                 Ok(layout) => {
-                    let is_in_use = tree.is_in_use(&root);
-                    root.update_layout(layout, is_in_use);
+                    root.update_layout(layout);
                     list_root(&mut root, tree, &allowed, &target.selection)
                 }
                 Err(error) if is_absent(&error) => PathListing::Missing,
@@ -483,6 +501,22 @@ impl RootListings {
             result.listings.push(listing);
         }
         result
+    }
+}
+
+/// Returns the listing of a root in whose `home` the marker of its layout is no longer found. Blocks.
+fn list_lost_home(home: &Path) -> PathListing {
+    match fs::read_dir(home) {
+        Err(error) if !is_absent(&error) => PathListing::Files {
+            found: vec![ListedFile {
+                path: home.to_string_lossy().into(),
+                stamp: Err(error),
+            }],
+            below: Vec::new(),
+            complete: false,
+            truncated: false,
+        },
+        _ => PathListing::Missing,
     }
 }
 

@@ -62,7 +62,7 @@ impl SiteProblemReporter {
     }
 
     /// Reports the omissions of a search, with one problem for each cause.
-    pub(crate) fn report_omissions(&mut self, tree: &ConfigTree, search: &SiteSearch) {
+    pub(crate) fn report_omissions(&self, search: &SiteSearch) {
         let mut places = BTreeMap::<_, Vec<_>>::new();
         for Omission { cause, place } in &search.omissions {
             places.entry(cause).or_default().push(place);
@@ -77,13 +77,15 @@ impl SiteProblemReporter {
             let of_kind = problems.iter().filter(|problem| problem.kind == kind);
             self.reporter.replace(kind, of_kind.cloned());
         }
+    }
 
+    /// Remembers the roots in which a search has found neither a site nor a reason for that.
+    pub(crate) fn find_empty_roots(&mut self, tree: &ConfigTree, search: &SiteSearch) {
         let is_empty = |root: &&ConfigRoot| {
-            let has_site = search.sites.iter().any(|site| site.root == root.path);
             let is_explained = search.omissions.iter().any(|Omission { cause, place }| {
                 root.contains(&place.file) && describe(cause, place).0 != DOUBTFUL_FILE
             });
-            !has_site && !is_explained
+            !root.has_sites && !is_explained
         };
         self.empty_roots = tree
             .roots
@@ -269,6 +271,13 @@ fn describe(cause: &OmissionCause, place: &Place) -> (ProblemKind, String, Strin
             DOUBTFUL_FILE,
             format!("{place} selects names by an expression, so they cannot be listed."),
             ADD_RECORD,
+        ),
+        OmissionCause::DoubtfulWildcard => (
+            DOUBTFUL_FILE,
+            format!(
+                "The wildcard at {place} is skipped, because a part of its site is missing or unknown, and may select its names."
+            ),
+            "If the proxy serves all these names, add the wildcard with 'portolan record set'.",
         ),
         OmissionCause::Include(IncludeFault::Outside) => (SKIPPED_PROXY_NAMES, outside, WIDEN_PATH),
         OmissionCause::OutsideOfNamedSite => (DOUBTFUL_FILE, outside, WIDEN_PATH),

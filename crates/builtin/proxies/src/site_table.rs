@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use portolan_proto::Name;
 use portolan_table::{RecordSource, TableLayerId};
@@ -16,7 +16,6 @@ use crate::words;
 pub(crate) struct SiteTable {
     layers: SiteLayers,
     grouping: SiteGrouping,
-    hold: Duration,
     sources: BTreeMap<SourceKey, SourceNames>,
     /// The sources with held names.
     holding: BTreeSet<SourceKey>,
@@ -50,24 +49,23 @@ pub(crate) struct SourceNames {
 }
 
 impl SiteTable {
-    pub(crate) fn new(layers: SiteLayers, grouping: SiteGrouping, hold: Duration) -> Self {
+    pub(crate) fn new(layers: SiteLayers, grouping: SiteGrouping) -> Self {
         Self {
             layers,
             grouping,
-            hold,
             sources: BTreeMap::new(),
             holding: BTreeSet::new(),
         }
     }
 
-    /// Replaces all sites, and returns the sources that have changed.
-    pub(crate) fn replace(&mut self, sites: &[Site], now: Instant) -> BTreeSet<SourceKey> {
+    /// Replaces all sites, and returns the sources that have changed. Missing names are held until `hold_end`.
+    pub(crate) fn replace(&mut self, sites: &[Site], hold_end: Instant) -> BTreeSet<SourceKey> {
         let mut next = self.group(sites);
         let mut changed = self.remove_moved(&next);
         for (key, names) in &mut self.sources {
             let active = next.remove(key).unwrap_or_default();
             if active != names.active {
-                names.replace(active, now + self.hold);
+                names.replace(active, hold_end);
                 self.holding.insert(key.clone());
                 changed.insert(key.clone());
             }
@@ -233,6 +231,8 @@ fn with_id(mut source: RecordSource, names: &[Name]) -> RecordSource {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
     use crate::site::{HTTP, HTTPS, Place, Proxy};
 
@@ -246,8 +246,8 @@ mod tests {
         assert_eq!(table.replace(&sites, start).len(), 2);
         assert_eq!(table.replace(&sites, start).len(), 0);
 
-        assert_eq!(table.replace(&[], start).len(), 2);
-        assert_eq!(table.replace(&sites[..1], start + HOLD / 2).len(), 1);
+        assert_eq!(table.replace(&[], start + HOLD).len(), 2);
+        assert_eq!(table.replace(&sites[..1], start + 2 * HOLD).len(), 1);
         assert_eq!(table.expire(start + HOLD / 2).len(), 0);
         assert_eq!(table.next_expiry(), Some(start + HOLD));
         assert_eq!(counts(&table), [(1, 0), (0, 1)]);
@@ -288,7 +288,7 @@ mod tests {
             any_depth: TableLayerId(1),
             one_label: TableLayerId(2),
         };
-        SiteTable::new(layers, SiteGrouping::ByLine, HOLD)
+        SiteTable::new(layers, SiteGrouping::ByLine)
     }
 
     fn site(name: &str, line: u32) -> Site {

@@ -4,7 +4,7 @@
 //! The sites should not get their public addresses meanwhile.
 //!
 //! A file is a [`RecoveryFile`] with an array of [`StoredSite`]s. `HASH` is the FNV-1a hash of the configured path,
-//! in 16 hexadecimal digits. The server works without the files, so a failure to use them raises no problem.
+//! followed by the settings that complete names if there are any, in 16 hexadecimal digits. The server works without the files, so a failure to use them raises no problem.
 
 use std::collections::BTreeMap;
 use std::hash::Hasher as _;
@@ -24,6 +24,8 @@ use crate::site::{Place, Proxy, Site};
 pub(crate) struct SiteStore {
     directory: StateDirectory,
     roots: Vec<Arc<str>>,
+    /// The settings that complete names. Two views may read the same path with different ones.
+    variant: String,
     /// The sites from before the start, for each root that has not been read completely since.
     earlier: BTreeMap<Arc<str>, Vec<Site>>,
     /// The sites of each root that have yet to be written.
@@ -45,10 +47,11 @@ impl SiteStore {
     pub(crate) async fn open(
         directory: StateDirectory,
         roots: Vec<Arc<str>>,
+        variant: String,
     ) -> Result<Self, FileTaskError> {
         blocking(move || {
             let read = |root: &Arc<str>| {
-                let stored = file(&directory, root).read()?;
+                let stored = file(&directory, root, &variant).read()?;
                 let sites = stored.into_iter().filter_map(|site| site.into_site(root));
                 Some((Arc::clone(root), sites.collect()))
             };
@@ -57,6 +60,7 @@ impl SiteStore {
                 unsaved: BTreeMap::new(),
                 directory,
                 roots,
+                variant,
             }
         })
         .await
@@ -67,6 +71,13 @@ impl SiteStore {
         let count_before = self.earlier.len();
         self.earlier.retain(|root, _| is_in_doubt(root));
         self.earlier.len() < count_before
+    }
+
+    /// Forgets the earlier sites of the files that have now been read.
+    pub(crate) fn forget_files(&mut self, is_read: impl Fn(&str) -> bool) {
+        for sites in self.earlier.values_mut() {
+            sites.retain(|site| !is_read(&site.place.file));
+        }
     }
 
     /// Iterates over the sites from before the start whose roots are still in doubt.
@@ -93,8 +104,9 @@ impl SiteStore {
         }
         let mut unsaved = std::mem::take(&mut self.unsaved);
         let directory = self.directory.clone();
+        let variant = self.variant.clone();
         self.unsaved = blocking(move || {
-            unsaved.retain(|root, sites| file(&directory, root).write(sites).is_err());
+            unsaved.retain(|root, sites| file(&directory, root, &variant).write(sites).is_err());
             unsaved
         })
         .await?;
@@ -129,9 +141,10 @@ impl StoredSite {
     }
 }
 
-fn file(directory: &StateDirectory, root: &str) -> RecoveryFile<Vec<StoredSite>> {
+fn file(directory: &StateDirectory, root: &str, variant: &str) -> RecoveryFile<Vec<StoredSite>> {
     let mut hasher = FnvHasher::default();
     hasher.write(root.as_bytes());
+    hasher.write(variant.as_bytes());
     RecoveryFile::new(directory, &format!("{:016x}.sites", hasher.finish()))
 }
 
@@ -146,7 +159,7 @@ mod tests {
     async fn the_sample_of_version_1_is_read() {
         let samples =
             StateDirectory::new(Some(Path::new(env!("CARGO_MANIFEST_DIR")).join("samples")));
-        let store = SiteStore::open(samples, vec!["/srv/caddy".into()])
+        let store = SiteStore::open(samples, vec!["/srv/caddy".into()], String::new())
             .await
             .unwrap();
         let sites: Vec<_> = store

@@ -53,6 +53,7 @@ pub(crate) struct ProxyTask {
     name_count: Arc<AtomicUsize>,
     /// The addresses that all names point to.
     addresses: watch::Receiver<Vec<IpAddr>>,
+    hold: Duration,
     ttl: u32,
     awaits_public_address: bool,
 }
@@ -80,11 +81,12 @@ impl ProxyTask {
         addresses.mark_unchanged();
         let task = Self {
             reader: ProxyReader::new(settings.reader),
-            table: SiteTable::new(settings.layers, settings.grouping, settings.hold),
+            table: SiteTable::new(settings.layers, settings.grouping),
             rows: RowSender::new(batches),
             broken: watch::Sender::default(),
             name_count: Arc::default(),
             addresses,
+            hold: settings.hold,
             ttl: settings.ttl,
             awaits_public_address: settings.awaits_public_address,
         };
@@ -124,7 +126,12 @@ impl ProxyTask {
     ) -> Result<(), FileTaskError> {
         if let Some(search) = self.reader.scan(self.table.served_names()).await? {
             self.name_count.store(search.name_count, Ordering::Relaxed);
-            let mut replaced = self.table.replace(&search.sites, clock::now());
+            let hold = if search.lacks_room_for_hold {
+                Duration::ZERO
+            } else {
+                self.hold
+            };
+            let mut replaced = self.table.replace(&search.sites, clock::now() + hold);
             if !replaced.is_empty() || self.rows.is_fresh() {
                 let monitor = self.reader.monitor();
                 info!(

@@ -38,6 +38,8 @@ pub(crate) struct ConfigRoot {
     pub(crate) layout: Option<Layout>,
     /// The files of each include, by its absolute pattern.
     pub(crate) includes: BTreeMap<PathBuf, IncludeListing>,
+    /// Whether the last search found a site, which shows that the layout is the right one.
+    pub(crate) has_sites: bool,
 }
 
 /// The part of a file that is needed to find its names.
@@ -60,6 +62,8 @@ pub(crate) struct SiteSearch {
     pub(crate) omissions: BTreeSet<Omission>,
     /// The includes that each root needs.
     pub(crate) patterns: Vec<BTreeSet<PathBuf>>,
+    /// Whether the memory is too short to hold the names that have disappeared.
+    pub(crate) lacks_room_for_hold: bool,
 }
 
 /// The most memory that a name takes from its search to the record table.
@@ -102,13 +106,11 @@ impl ConfigTree {
         has_new
     }
 
-    /// Returns whether a file of `root` has been read as one of its proxy. Any YAML file passes for one of
-    /// Traefik, so those count only if they have names.
-    pub(crate) fn is_in_use(&self, root: &ConfigRoot) -> bool {
-        self.files.iter().any(|(path, file)| match file {
-            ConfigFile::Traefik { names, .. } if names.is_empty() => false,
-            _ => root.contains(path),
-        })
+    /// Records which roots have sites.
+    pub(crate) fn mark_roots_with_sites(&mut self, search: &SiteSearch) {
+        for root in &mut self.roots {
+            root.has_sites = search.sites.iter().any(|site| site.root == root.path);
+        }
     }
 
     fn add_routers(&self, root: usize, findings: &mut Findings<'_>) {
@@ -132,25 +134,25 @@ impl ConfigTree {
 }
 
 impl ConfigRoot {
-    /// Returns the known layout, if the file or directory by which it was recognized is gone. The root then
-    /// counts as missing, because its volume may be away.
+    /// Returns the known layout, if it had sites and the file or directory by which it was recognized is gone.
+    /// The root then counts as missing, because its volume may be away.
     pub(crate) fn lost_layout(&self, detected: Option<&Layout>) -> Option<&Layout> {
         let is_by_name = |layout: &Layout| layout.evidence == Evidence::Name;
-        if detected.is_some_and(is_by_name) {
+        if !self.has_sites || detected.is_some_and(is_by_name) {
             return None;
         }
         self.layout.as_ref().filter(|layout| is_by_name(layout))
     }
 
-    /// Takes a newly detected layout. One that `is_in_use` does not give way to a guess of another kind. A stray
+    /// Takes a newly detected layout. One that has sites does not give way to a guess of another kind. A stray
     /// file would otherwise withdraw the names of Traefik. And while its only site is being saved, a directory
     /// would pass for that of Traefik, whose files would be opened.
-    pub(crate) fn update_layout(&mut self, detected: Option<Layout>, is_in_use: bool) {
+    pub(crate) fn update_layout(&mut self, detected: Option<Layout>) {
         let evidence = |layout: &Option<Layout>| layout.as_ref().map(|layout| layout.evidence);
         let new_evidence = evidence(&detected);
         let is_as_certain =
             new_evidence == Some(Evidence::Name) || new_evidence == evidence(&self.layout);
-        if is_as_certain || !is_in_use {
+        if is_as_certain || !self.has_sites {
             self.layout = detected;
         }
     }
@@ -180,6 +182,16 @@ impl SiteSearch {
     /// `served` are the names that have fitted so far.
     pub(crate) fn limit_memory(&mut self, served: &HashSet<&Name>) -> bool {
         let mut budget = GrowthBudget::new(served.len() * NAME_BYTES);
+        // The rows of a held name are written again, beside the old ones.
+        let staying: HashSet<_> = self
+            .sites
+            .iter()
+            .filter_map(|site| served.get(&site.name))
+            .collect();
+        let held_bytes = (served.len() - staying.len()) * NAME_BYTES;
+        drop(staying);
+        self.lacks_room_for_hold = held_bytes > 0 && budget.spend(held_bytes).is_err();
+
         let mut added = HashSet::new();
         let mut refusal = None;
         self.sites.retain(|site| {

@@ -170,7 +170,8 @@ impl<'w, 't> ImportExpander<'w, 't> {
         {
             self.findings.omit_import(fault, place.clone());
         }
-        if listing.fault.is_some() || listing.is_partial {
+        // The only file of a pattern may be about to be written again.
+        if listing.fault.is_some() || listing.is_partial || listing.files.is_empty() {
             output(Line::GAP);
         }
         for path in &listing.files {

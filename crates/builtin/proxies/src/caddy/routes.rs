@@ -61,7 +61,8 @@ impl<'t> Routes<'t> {
                 .collect(),
         );
         for line in lines.iter().filter(|line| !is_definition(line)) {
-            self.has_gap |= line.is_gap();
+            // An unknown variable can stand for whole directives.
+            self.has_gap |= line.is_gap() || line.first_word().starts_with("{$");
             let used = line.words.get(1).and_then(|argument| {
                 let mut scopes = scopes.iter_mut().rev();
                 scopes

@@ -80,11 +80,17 @@ async fn a_wildcard_site_that_is_only_partly_read_gives_no_wildcard() {
         ("import broken\n}", ""),
         ("invoke unread\n}", ""),
         ("respond \"ok\n@a host a.example.org\nabort @a\n}", ""),
-        ("import *.none\n}", "*"),
+        ("import *.none\n}", ""),
+        ("{$ROUTES}\n}", ""),
     ] {
         let fixture = fixture(&format!("*.example.org {{\n{body}\n"));
         fixture.write("broken", "respond \"ok\n");
-        assert_eq!(fixture.summary().await, expected, "{body}");
+        let summary = fixture.summary().await;
+        let others = summary.replace("DoubtfulWildcard@Caddyfile:1", "");
+        assert!(
+            summary != others && others.trim() == expected,
+            "{body}: {summary}"
+        );
     }
 }
 

@@ -253,16 +253,73 @@ async fn a_site_from_a_snippet_that_is_broken_at_a_restart_keeps_its_name() {
     let fixture = ProxyFixture::new(&[
         ("Caddyfile", "import snippets\nimport site a\n"),
         ("snippets", "(site) {\n{args[0]}.example.org {\n}\n}\n"),
-        ("../state/empty", ""),
     ]);
     for _ in 0..3 {
-        let mut reader = ProxyReader::new(ReaderSettings {
-            state_directory: Some(StateDirectory::new(Some(fixture.path("../state")))),
-            ..fixture.settings.reader_settings()
-        });
+        let mut reader = reader_with_store(&fixture);
         assert_eq!(scan(&mut reader).await, "a");
         reader.save().await.unwrap();
         fixture.write("snippets", "}\n");
+    }
+}
+
+#[tokio::test]
+async fn the_names_return_when_a_stray_main_file_is_removed() {
+    let fixture = ProxyFixture::new(&[("conf.d/a.conf", NGINX_A), ("Caddyfile", "# Nothing.\n")]);
+    let mut reader = fixture.reader();
+    assert_eq!(scan(&mut reader).await, "");
+    fs::remove_file(fixture.path("Caddyfile")).unwrap();
+    assert_eq!(scan(&mut reader).await, "a");
+}
+
+#[tokio::test]
+async fn the_stored_sites_of_one_path_are_kept_apart_by_their_domains() {
+    let mut fixture = ProxyFixture::new(&[("a.conf", "server { server_name a.*; }\n")]);
+    for is_missing in [false, true] {
+        if is_missing {
+            fs::remove_dir_all(fixture.path("")).unwrap();
+        }
+        for domain in ["one.test", "two.test"] {
+            fixture.settings.domains = vec![domain.parse().unwrap()];
+            let mut reader = reader_with_store(&fixture);
+            assert_eq!(scan(&mut reader).await, format!("a.{domain}"));
+            reader.save().await.unwrap();
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_site_whose_variables_are_missing_at_a_restart_keeps_its_name() {
+    let mut fixture = ProxyFixture::new(&[
+        ("Caddyfile", "{$SITE} {\n}\n"),
+        ("../env", "SITE=a.example.org\n"),
+    ]);
+    fixture.settings.env_files = vec![fixture.path("../env")];
+    let mut reader = reader_with_store(&fixture);
+    scan(&mut reader).await;
+    reader.save().await.unwrap();
+    fs::remove_file(fixture.path("../env")).unwrap();
+    assert_eq!(scan(&mut reader_with_store(&fixture)).await, "a");
+}
+
+#[tokio::test]
+async fn a_stored_site_can_be_removed_while_another_file_is_broken() {
+    let fixture = ProxyFixture::new(&[
+        ("sites-enabled/a", NGINX_A),
+        ("sites-enabled/b", "-> ../b"),
+        ("b", NGINX_B),
+    ]);
+    let mut reader = reader_with_store(&fixture);
+    scan(&mut reader).await;
+    reader.save().await.unwrap();
+    fixture.write("sites-enabled/a", "}\n");
+    let mut reader = reader_with_store(&fixture);
+    assert_eq!(scan(&mut reader).await, "a b");
+    fs::remove_file(fixture.path("sites-enabled/b")).unwrap();
+    loop {
+        match reader.scan(std::iter::empty()).await.unwrap() {
+            Some(search) => break assert_eq!(names(&search.sites), ["a"]),
+            None => reader.wait_for_change().await,
+        }
     }
 }
 
@@ -374,6 +431,14 @@ async fn names_beyond_the_limit_are_skipped() {
         fixture.problems(),
         ["file_too_large: Some names of a.conf exceed the limit of 100000 names."]
     );
+}
+
+fn reader_with_store(fixture: &ProxyFixture) -> ProxyReader {
+    fs::create_dir_all(fixture.path("../state")).unwrap();
+    ProxyReader::new(ReaderSettings {
+        state_directory: Some(StateDirectory::new(Some(fixture.path("../state")))),
+        ..fixture.settings.reader_settings()
+    })
 }
 
 /// Scans the files, and returns their names.
