@@ -25,6 +25,8 @@ pub(crate) struct MemoryRefusal {
 pub(crate) struct ListAdmission {
     known: HashSet<ContainerId>,
     step: AdmissionStep,
+    /// Whether the whole list has arrived.
+    is_complete: bool,
 }
 
 /// The containers that one event or one list adds.
@@ -32,6 +34,8 @@ pub(crate) struct ListAdmission {
 struct AdmissionStep {
     config: Arc<DockerConfig>,
     budget: GrowthBudget,
+    /// The memory that each takes beyond that of a container.
+    extra_bytes: usize,
     /// The number of containers so far, with those of earlier steps.
     count: usize,
     refusal: Option<MemoryRefusal>,
@@ -39,6 +43,9 @@ struct AdmissionStep {
 
 /// The most memory that a container takes without its labels and names.
 const CONTAINER_BYTES: usize = 3_000;
+
+/// The additional memory of a service. All services are listed again and again, beside the known ones.
+const SERVICE_BYTES: usize = 1_000;
 
 /// The memory of a label without its text.
 const LABEL_BYTES: usize = 128;
@@ -57,8 +64,19 @@ impl ListAdmission {
         self.known.contains(&facts.id) || self.step.admits_listed(facts)
     }
 
-    pub(crate) fn into_refusal(self) -> Option<MemoryRefusal> {
-        self.step.refusal
+    /// Ends a list that has arrived, and returns the first entry that was left out.
+    pub(crate) fn into_refusal(mut self) -> Option<MemoryRefusal> {
+        self.is_complete = true;
+        self.step.refusal.take()
+    }
+}
+
+impl Drop for ListAdmission {
+    fn drop(&mut self) {
+        // A list that fails adds nothing, and the next one is charged again.
+        if !self.is_complete {
+            std::mem::take(&mut self.step.budget).give_up();
+        }
     }
 }
 
@@ -76,10 +94,8 @@ impl AdmissionStep {
         } else {
             0
         };
-        let Err(error) = self
-            .budget
-            .spend(estimate(Some(inputs.labels), name_count) + of_store)
-        else {
+        let bytes = estimate(Some(inputs.labels), name_count) + of_store + self.extra_bytes;
+        let Err(error) = self.budget.spend(bytes) else {
             self.count += 1;
             return true;
         };
@@ -97,6 +113,7 @@ impl ContainerInventory {
         ListAdmission {
             known: self.ids_where(Verdict::is_admitted).into_iter().collect(),
             step: self.admission_step(),
+            is_complete: false,
         }
     }
 
@@ -104,6 +121,7 @@ impl ContainerInventory {
     pub(crate) fn service_admission(&self) -> ListAdmission {
         let mut admission = self.list_admission();
         admission.step.config = Arc::new(self.service_config.clone());
+        admission.step.extra_bytes = SERVICE_BYTES;
         admission
     }
 
@@ -156,6 +174,7 @@ impl ContainerInventory {
         AdmissionStep {
             config: Arc::clone(&self.config),
             budget: GrowthBudget::new(self.totals.bytes),
+            extra_bytes: 0,
             count: self.verdicts.len(),
             refusal: None,
         }
