@@ -77,8 +77,8 @@ pub struct TlsFrontStats {
 #[expect(deprecated, reason = "tests need no post-quantum key exchange")]
 pub fn crypto_provider() -> Arc<CryptoProvider> {
     Arc::new(CryptoProvider {
-        // This is the order of browsers.
-        kx_groups: vec![kx_group::X25519, kx_group::SECP256R1, kx_group::SECP384R1],
+        // A server of rustls insists on P-384 if both sides have it, which costs a round trip.
+        kx_groups: vec![kx_group::X25519, kx_group::SECP256R1],
         ..ring::default_provider()
     })
 }
