@@ -152,14 +152,14 @@ fn files_of_a_proxy_that_do_not_fit_are_one_problem() -> anyhow::Result<()> {
 #[ignore = "needs cgroups, idle-cores"]
 fn a_reload_without_room_for_the_sites_twice_leaves_them_their_names() -> anyhow::Result<()> {
     let mut site = LimitedServer::start("", &[])?;
-    let mut input = inputs::sites(55_000);
+    let mut input = inputs::sites(45_000);
     ensure!(site.load(&input)? == Outcome::Served);
     input.files.clear();
     input.directives = input.directives.replace("address", "ttl 30;address");
     ensure!(site.load(&input)? == Outcome::Refused);
     site.server
         .ports
-        .await_address("h55000.example.org", [192, 0, 2, 1])
+        .await_address("h45000.example.org", [192, 0, 2, 1])
 }
 
 #[test]
