@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use portolan_memory::{MemoryBudget, NotEnoughMemory, ensure_room};
-use saphyr_parser::{Event, Parser, ScanError};
+use saphyr_parser::{Event, ParseOptions, Parser, ScanError};
 
 use crate::document::{NodeId, YamlDocument, YamlNode, YamlTooComplexError};
 
@@ -60,7 +60,9 @@ pub fn parse(text: &str) -> Result<YamlDocument<'_>, YamlError> {
         open: Vec::new(),
         anchors: HashMap::new(),
     };
-    for event in Parser::new_from_str(text) {
+    // The parser's own limit counts only some of the levels, and its error gives no number.
+    let options = ParseOptions::default().max_block_depth(2 * MAX_DEPTH);
+    for event in Parser::new_from_str_with_options(text, options) {
         let (event, span) = event.map_err(|error| {
             // A key without its colon is noticed on the next line.
             let end = error.marker().line();
