@@ -36,7 +36,7 @@ use crate::traefik::{
     self, ParsedTraefikRouters, TraefikFileError, TraefikGauges, TraefikMetrics,
     TraefikProblemReporter,
 };
-use crate::tree::{ConfigFile, ConfigRoot, ConfigTree, SiteSearch};
+use crate::tree::{ConfigFile, ConfigRoot, ConfigTree, SiteSearch, routers_memory};
 
 /// The settings that decide which names the files of a directive have.
 #[derive(Debug)]
@@ -112,9 +112,6 @@ struct FileOwner {
 
 /// The maximum number of rounds in one scan. The next scan goes on with any includes that are left.
 const MAX_SCAN_ROUNDS: usize = MAX_DEPTH + 1;
-
-/// The most memory that a file takes without its content, here and in the monitor.
-const FILE_BYTES: usize = 800;
 
 /// The time after which sites that did not fit are tried again. The memory may be short only for a moment.
 const MEMORY_RETRY_DELAY: Duration = Duration::from_secs(15);
@@ -355,13 +352,21 @@ impl ProxyReader {
             self.monitor.skip_settling();
         }
         let variables = self.environment.variables();
-        let mut budget = GrowthBudget::new(self.tree.files.len() * FILE_BYTES);
+        let tree = Arc::clone(&self.tree);
+        let mut growth = GrowthBudget::new(tree.files.values().map(ConfigFile::memory).sum());
+        // The new version of a file is in the memory beside the old one, but only until the scan ends.
+        let mut replacements = GrowthBudget::default();
         let parse = move |path: &str, text: &[u8]| {
             let Some(owner) = owners.get(path) else {
                 return Ok(None);
             };
             let parsed = ParsedFile::parse(*owner, path, text, &variables);
-            budget.spend(FILE_BYTES + parsed.memory())?;
+            let bytes = parsed.memory();
+            let old_bytes = tree.files.get(path).map_or(0, ConfigFile::memory);
+            replacements.spend(bytes.min(old_bytes))?;
+            if bytes > old_bytes {
+                growth.spend(bytes - old_bytes)?;
+            }
             Ok(Some(parsed))
         };
         let scan = self.monitor.scan_with(|| listings, parse).await?;
@@ -438,17 +443,12 @@ impl ProxyReader {
 }
 
 impl ParsedFile {
-    /// Estimates the memory of the content.
+    /// Estimates the memory that the file takes once it is stored.
     fn memory(&self) -> usize {
         match self {
-            Self::NginxOrCaddy(ConfigFile::Nginx(file), _) => file.memory(),
-            Self::NginxOrCaddy(ConfigFile::Caddy(file), _) => file.size(),
-            Self::Traefik(_, Ok(routers)) => routers
-                .names
-                .iter()
-                .map(|routed| size_of_val(routed) + routed.name.as_wire().len())
-                .sum(),
-            Self::NginxOrCaddy(ConfigFile::Traefik { .. }, _) | Self::Traefik(_, Err(_)) => 0,
+            Self::NginxOrCaddy(content, _) => content.memory(),
+            Self::Traefik(_, Ok(routers)) => routers_memory(&routers.names),
+            Self::Traefik(_, Err(_)) => routers_memory(&[]),
         }
     }
 

@@ -69,6 +69,9 @@ pub(crate) struct SiteSearch {
 /// The most memory that a name takes from its search to the record table.
 pub(crate) const NAME_BYTES: usize = 1_700;
 
+/// The most memory that a file takes without its content, here and in the monitor.
+const FILE_BYTES: usize = 800;
+
 impl ConfigTree {
     /// Finds the sites of all roots.
     pub(crate) fn search(&self) -> SiteSearch {
@@ -131,6 +134,23 @@ impl ConfigTree {
             }
         }
     }
+}
+
+impl ConfigFile {
+    /// Estimates the memory that the file takes.
+    pub(crate) fn memory(&self) -> usize {
+        match self {
+            Self::Nginx(file) => FILE_BYTES + file.memory(),
+            Self::Caddy(file) => FILE_BYTES + file.size(),
+            Self::Traefik { names, .. } => routers_memory(names),
+        }
+    }
+}
+
+/// Estimates the memory of a file of Traefik that has these names.
+pub(crate) fn routers_memory(names: &[RoutedName]) -> usize {
+    let of_names: usize = names.iter().map(|routed| routed.name.as_wire().len()).sum();
+    FILE_BYTES + size_of_val(names) + of_names
 }
 
 impl ConfigRoot {
