@@ -180,7 +180,10 @@ impl<'w, 't> ImportExpander<'w, 't> {
                 return output(Line::GAP);
             }
             self.total_cost += 1;
-            if let Some(ConfigFile::Caddy(file)) = self.tree.files.get(path) {
+            // An empty file may be about to be written.
+            if let Some(ConfigFile::Caddy(file)) = self.tree.files.get(path)
+                && file.size() > 0
+            {
                 self.total_cost += file.size() / BYTES_PER_COST;
                 let import = Import {
                     name: path,

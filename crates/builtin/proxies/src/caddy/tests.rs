@@ -78,6 +78,7 @@ async fn a_wildcard_site_that_is_only_partly_read_gives_no_wildcard() {
             "Include(Outside)@Caddyfile:3",
         ),
         ("import broken\n}", ""),
+        ("import empty\n}", ""),
         ("invoke unread\n}", ""),
         ("respond \"ok\n@a host a.example.org\nabort @a\n}", ""),
         ("import *.none\n}", ""),
@@ -85,6 +86,7 @@ async fn a_wildcard_site_that_is_only_partly_read_gives_no_wildcard() {
     ] {
         let fixture = fixture(&format!("*.example.org {{\n{body}\n"));
         fixture.write("broken", "respond \"ok\n");
+        fixture.write("empty", "");
         let summary = fixture.summary().await;
         let others = summary.replace("DoubtfulWildcard@Caddyfile:1", "");
         assert!(
