@@ -1,6 +1,6 @@
 //! Saves, checks and compares the settings of a backup.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -10,7 +10,7 @@ use portolan_household::backup::{self, RestoreError, SavedSetting};
 use portolan_household::expression::Expression;
 use portolan_household::{Conflict, Edit, Household, SettingKind};
 use portolan_inspection::text::format_timestamp;
-use portolan_memory::{GrowthBudget, MemoryBudget, NotEnoughMemory};
+use portolan_memory::{MemoryBudget, NotEnoughMemory};
 use portolan_runtime::clock::{now, time_of_day};
 use portolan_state::{
     ActiveSetting, MAX_KEY_BYTES, MAX_LIFETIME, MAX_SETTINGS, MAX_VALUE_BYTES, SettingEdits,
@@ -173,13 +173,7 @@ impl RestoredSettings {
         &self,
         current: &SettingsSnapshot,
     ) -> Result<(), NotEnoughMemory> {
-        let household = Household::of(current, now());
-        let known: HashSet<_> = household.expressions().collect();
-        let added = self
-            .expressions
-            .iter()
-            .filter(|expression| !known.contains(expression));
-        GrowthBudget::check(added.map(Expression::memory).sum())
+        Household::of(current, now()).ensure_room_for_expressions(&self.expressions)
     }
 
     /// Adds the edits that turn the `current` settings into these.

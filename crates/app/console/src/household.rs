@@ -1,14 +1,11 @@
 //! Stores changes of the household, and reports the changes that have lost to later ones.
 
-use std::collections::HashSet;
 use std::sync::Arc;
 
 use portolan_admin::error::{RequestError, failure};
 use portolan_household::change::Draft;
-use portolan_household::expression::Expression;
 use portolan_household::{ChangeError, ChangeErrorKind, Household, Moment};
 use portolan_inspection::text::count;
-use portolan_memory::GrowthBudget;
 use portolan_problems::{Problem, ProblemKind, ProblemReporter};
 use portolan_runtime::clock::now;
 use portolan_state::{SettingsError, SharedSettings};
@@ -45,18 +42,8 @@ where
 
 /// Fails if a change adds regular expressions that do not fit into the memory, and so would have no effect.
 fn ensure_room_for_expressions(before: &Household, after: &Household) -> Result<(), ChangeError> {
-    let known: HashSet<_> = before.expressions().collect();
-    let added: usize = after
-        .expressions()
-        .filter(|expression| !known.contains(expression))
-        .map(Expression::memory)
-        .sum();
-    if added == 0 {
-        return Ok(());
-    }
-    let held = known.into_iter().map(Expression::memory).sum();
-    GrowthBudget::new(held)
-        .check_addition(added)
+    before
+        .ensure_room_for_expressions(after.expressions())
         .map_err(|error| ChangeError {
             kind: ChangeErrorKind::Full,
             cause: format!(

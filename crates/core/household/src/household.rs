@@ -1,10 +1,11 @@
 //! All settings of a household together.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 use std::time::Instant;
 
 use portolan_clients::{ClientIdentity, ClientName, ClientPattern};
+use portolan_memory::{GrowthBudget, NotEnoughMemory};
 use portolan_proto::{Name, Rtype};
 use portolan_state::{ActiveSetting, SettingsSnapshot};
 
@@ -160,6 +161,28 @@ impl Household {
     /// Iterates over the regular expressions of the rules.
     pub fn expressions(&self) -> impl Iterator<Item = &Expression> {
         self.rules.iter().filter_map(|rule| rule.names.expression())
+    }
+
+    /// Checks that those of the `wanted` expressions which no rule has yet fit into the memory.
+    ///
+    /// # Errors
+    ///
+    /// Fails if they do not, and so would have no effect.
+    pub fn ensure_room_for_expressions<'e>(
+        &self,
+        wanted: impl IntoIterator<Item = &'e Expression>,
+    ) -> Result<(), NotEnoughMemory> {
+        let known: HashSet<_> = self.expressions().collect();
+        let added: usize = wanted
+            .into_iter()
+            .filter(|expression| !known.contains(expression))
+            .map(Expression::memory)
+            .sum();
+        if added == 0 {
+            return Ok(());
+        }
+        let held = known.into_iter().map(Expression::memory).sum();
+        GrowthBudget::new(held).check_addition(added)
     }
 
     /// Returns the pauses.
