@@ -353,7 +353,8 @@ impl ProxyReader {
         }
         let variables = self.environment.variables();
         let tree = Arc::clone(&self.tree);
-        let mut growth = GrowthBudget::new(tree.files.values().map(ConfigFile::memory).sum());
+        // Most scans read no file, and so need not add up the others.
+        let mut growth = None;
         // The new version of a file is in the memory beside the old one, but only until the scan ends.
         let mut replacements = GrowthBudget::default();
         let parse = move |path: &str, text: &[u8]| {
@@ -365,7 +366,10 @@ impl ProxyReader {
             let old_bytes = tree.files.get(path).map_or(0, ConfigFile::memory);
             replacements.spend(bytes.min(old_bytes))?;
             if bytes > old_bytes {
-                growth.spend(bytes - old_bytes)?;
+                let held = || tree.files.values().map(ConfigFile::memory).sum();
+                growth
+                    .get_or_insert_with(|| GrowthBudget::new(held()))
+                    .spend(bytes - old_bytes)?;
             }
             Ok(Some(parsed))
         };
