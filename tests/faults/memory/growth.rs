@@ -3,6 +3,8 @@
 use anyhow::ensure;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::http;
+use portolan_testkit::kubernetes::FakeKubernetes;
+use portolan_testkit::kubernetes::objects::ingress;
 use serde_json::json;
 
 use super::fixture::{LIMIT, LimitedServer, Outcome, REFUSAL, repeated};
@@ -88,6 +90,38 @@ fn kubernetes_objects_that_do_not_fit_leave_the_others_their_names() -> anyhow::
     site.server
         .ports
         .await_address("h1.example.org", [192, 0, 2, 1])
+}
+
+#[test]
+#[ignore = "needs cgroups, idle-cores"]
+fn kubernetes_objects_that_grow_too_large_get_their_names_once_there_is_room() -> anyhow::Result<()>
+{
+    const OBJECTS: u32 = 1_500;
+    let object = |number: u32, names: u32| {
+        let hosts: Vec<_> = (0..names)
+            .map(|name| format!("n{name}.i{number}.example.org"))
+            .collect();
+        ingress(&format!("i{number}"), &hosts.join(" "), "192.0.2.1")
+    };
+    let api = FakeKubernetes::start()?;
+    (1..=OBJECTS).for_each(|number| api.put(&object(number, 1)));
+    let mut site = start()?;
+    let input = inputs::ingresses_of(&api).serving(&format!("n0.i{OBJECTS}.example.org"));
+    ensure!(site.load(&input)? == Outcome::Served);
+
+    (1..=OBJECTS).for_each(|number| api.put(&object(number, 60)));
+    await_raised(&site.server, "kubernetes_too_many_objects", REFUSAL)?;
+    ensure!(site.await_outcome(&input)? == Outcome::Refused);
+    let grown = inputs::ingresses_of(&api).serving(&format!("n59.i{OBJECTS}.example.org"));
+    ensure!(input.is_served(site.server.ports) && !grown.is_served(site.server.ports));
+
+    // No event repeats the last object, so only a new list can bring its names.
+    (1..OBJECTS).for_each(|number| api.delete(&object(number, 60)));
+    site.await_outcome(&input)?;
+    api.hang_up();
+    await_cleared(&site.server, "kubernetes_too_many_objects")?;
+    ensure!(site.await_outcome(&grown)? == Outcome::Served);
+    Ok(())
 }
 
 #[test]

@@ -238,12 +238,12 @@ pub(super) fn ingresses(count: u32) -> anyhow::Result<Input> {
             "192.0.2.1",
         ));
     }
-    Ok(
-        Input::new("k8s_gateway example.org {;kubeconfig @files/kubeconfig;resources Ingress;}")
-            .file("kubeconfig", api.kubeconfig())
-            .serving(&name(count))
-            .kept_in(api),
-    )
+    Ok(ingresses_of(&api).serving(&name(count)).kept_in(api))
+}
+
+pub(super) fn ingresses_of(api: &FakeKubernetes) -> Input {
+    Input::new("k8s_gateway example.org {;kubeconfig @files/kubeconfig;resources Ingress;}")
+        .file("kubeconfig", api.kubeconfig())
 }
 
 pub(super) fn etcd_keys(count: u32) -> anyhow::Result<Input> {

@@ -8,7 +8,7 @@ use hyper::body::Incoming;
 use hyper::header::{ACCEPT, RETRY_AFTER, USER_AGENT};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use portolan_client::{BodyLineReader, HttpClient, HttpError, read_body};
-use portolan_memory::NotEnoughMemory;
+use portolan_memory::{GrowthBudget, NotEnoughMemory};
 use portolan_runtime::Tasks;
 use tokio::time::{Instant, timeout};
 
@@ -112,7 +112,7 @@ impl ApiServerClient {
         known: &ObjectSet,
     ) -> Result<ObjectListResponse, ApiRequestError> {
         let mut list = ObjectListResponse::default();
-        let mut budget = known.budget();
+        let mut budget = GrowthBudget::new(known.memory());
         let mut target = first.to_owned();
         for _ in 0..MAX_PAGES {
             let body = read_body(Box::pin(self.get(&target)).await?, MAX_PAGE);
@@ -122,7 +122,9 @@ impl ApiServerClient {
             let page = json::read(&text, kind, &self.keys, &mut |item| {
                 let object = KubeObject::read(kind, item);
                 let before = known.get(&object.key).cloned();
-                let growth = known.growth_by(&object);
+                let growth = object
+                    .memory()
+                    .saturating_sub(before.as_ref().map_or(0, |before| before.memory()));
                 let kept = if before.as_deref() == Some(&object) {
                     before
                 } else if growth > 0

@@ -5,7 +5,6 @@ mod read;
 use std::fmt;
 use std::sync::Arc;
 
-use portolan_memory::GrowthBudget;
 use portolan_text::LabelSelector;
 
 use crate::directive::K8sGateway;
@@ -229,15 +228,9 @@ impl KubeObject {
 }
 
 impl ObjectSet {
-    /// Returns the budget for adding objects. The known ones count as being of the usual size.
-    pub(crate) fn budget(&self) -> GrowthBudget {
-        GrowthBudget::new(self.0.len() * OBJECT_BYTES)
-    }
-
-    /// Estimates the memory that `object` takes beyond that of the version in the set, if there is one.
-    pub(crate) fn growth_by(&self, object: &KubeObject) -> usize {
-        let known = self.get(&object.key).map_or(0, |known| known.memory());
-        object.memory().saturating_sub(known)
+    /// Estimates the memory of all objects and their rows.
+    pub(crate) fn memory(&self) -> usize {
+        self.0.iter().map(|object| object.memory()).sum()
     }
 
     pub(crate) fn get(&self, key: &ObjectKey) -> Option<&Arc<KubeObject>> {

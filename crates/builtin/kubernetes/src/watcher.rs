@@ -1,5 +1,6 @@
 //! The task that lists the objects of one kind and then applies their watch events.
 
+mod admission;
 mod state;
 
 use std::ops::Range;
@@ -12,10 +13,11 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tracing::{info, warn};
 
+use self::admission::EventAdmission;
 pub(crate) use self::state::{WatcherContext, WatcherState};
 use crate::directive::PLUGIN;
 use crate::kind::ResourceKind;
-use crate::object::{KubeObject, MAX_OBJECTS, ObjectSet};
+use crate::object::{KubeObject, MAX_OBJECTS, ObjectKey, ObjectSet};
 use crate::retry::{ApiRequestError, MIN_WATCH_DURATION, WatchRetryPolicy};
 use crate::{json, problems};
 
@@ -43,6 +45,7 @@ pub(crate) struct ResourceKindWatcher {
     was_allowed: bool,
     /// Whether an object has not fitted into the memory since the last list began.
     has_refused: bool,
+    admission: EventAdmission,
     /// Reports that there are too many objects.
     reporter: ProblemReporter,
 }
@@ -77,6 +80,7 @@ impl ResourceKindWatcher {
             listing,
             was_allowed: false,
             has_refused: false,
+            admission: EventAdmission::default(),
             reporter: ProblemReporter::new(),
         };
         shared.record_transition(kind, &WatcherState::Absent, &WatcherState::Starting);
@@ -244,9 +248,12 @@ impl ResourceKindWatcher {
             return Ok(());
         }
         let object = KubeObject::read(self.kind, json);
-        if action != "DELETED"
-            && let Err(error) = self.ensure_room_for(&object)
-        {
+        let bytes = if action == "DELETED" {
+            0
+        } else {
+            object.memory()
+        };
+        if let Err(error) = self.admit(&object.key, bytes) {
             self.overflow(Some(error));
             return Ok(());
         }
@@ -265,17 +272,17 @@ impl ResourceKindWatcher {
         Ok(())
     }
 
-    /// Fails if an object is new or has grown, and does not fit into the memory.
-    fn ensure_room_for(&self, object: &KubeObject) -> Result<(), NotEnoughMemory> {
+    /// Records the change in memory when the object with `key` is replaced by one of `bytes`. Fails if it has
+    /// grown, and does not fit.
+    fn admit(&mut self, key: &ObjectKey, bytes: usize) -> Result<(), NotEnoughMemory> {
         let known = &self.listing.borrow().objects;
-        match known.growth_by(object) {
-            0 => Ok(()),
-            growth => known.budget().spend(growth),
-        }
+        let before = known.get(key).map_or(0, |object| object.memory());
+        self.admission.resize(before, bytes, Instant::now())
     }
 
     /// Replaces all objects at once.
-    fn replace(&self, objects: ObjectSet) {
+    fn replace(&mut self, objects: ObjectSet) {
+        self.admission = EventAdmission::after_list(objects.memory());
         self.listing.send_modify(|listing| {
             listing.objects = objects;
             listing.is_known = true;
