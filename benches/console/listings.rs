@@ -154,11 +154,10 @@ fn time_listing(
     listing: &str,
 ) -> anyhow::Result<f64> {
     let started = clock();
-    if listing == "/api/v1/containers" || listing.starts_with('/') && !listing.starts_with("/api/")
-    {
-        send(server, HttpRequest::get(listing))?;
-    } else if listing.starts_with('/') {
+    if listing.starts_with("/api/") {
         read_all_pages(server, listing)?;
+    } else if listing.starts_with('/') {
+        send(server, HttpRequest::get(listing))?;
     } else {
         let output = Command::new(&build.path)
             .args(listing.split(' '))

@@ -13,6 +13,7 @@ use super::fixture::{EngineFixture, member};
 use super::schema::OpenApiDocument;
 use crate::querylog::fixture::{BEARER, TOKEN, api};
 use crate::server::TestServer;
+use crate::support::portolan;
 
 const LABEL: &str = "coredns.host.name";
 const RULE: &str = "traefik.http.routers.r.rule";
@@ -240,6 +241,63 @@ fn timing_a_silent_member_is_shown_with_its_records_within_a_second() -> anyhow:
         "{list}"
     );
     Ok(())
+}
+
+#[test]
+fn the_pages_of_containers_add_up_and_keep_their_details_from_visitors() -> anyhow::Result<()> {
+    let engine = EngineFixture::start()?;
+    for number in 0..5 {
+        engine.run(&format!("web{number}"), &format!("web{number}.test"));
+    }
+    engine.run_with("unnamed", &[("other", "label")]);
+    let server = serve(&engine, "")?;
+    await_field(&server, "web4", "names", &json!(["web4.test"]))?;
+    await_field(&server, "unnamed", "state", &json!("running"))?;
+    let whole = api(&server, "GET", "containers")?;
+    ensure!(whole["next"].is_null());
+
+    let first = api(&server, "GET", "containers?limit=4")?;
+    let next = first["next"].as_str().context("no next page")?;
+    let path = format!("containers?limit=4&after={next}");
+    let (_, for_visitor) = http::get(server.ports.health, &format!("/api/v1/{path}"))?;
+    ensure!(
+        for_visitor.contains("web4") && !for_visitor.contains("unnamed"),
+        "{for_visitor}"
+    );
+    let second = api(&server, "GET", &path)?;
+    let items: Vec<_> = [&first, &second]
+        .into_iter()
+        .filter_map(|page| page["items"].as_array())
+        .flatten()
+        .collect();
+    ensure!(json!(items) == whole["items"] && second["next"].is_null());
+    Ok(())
+}
+
+#[test]
+fn the_command_prints_the_containers_of_all_pages_under_one_heading() -> anyhow::Result<()> {
+    let engine = EngineFixture::start()?;
+    for number in 0..1_100 {
+        let container = FakeContainer::new(
+            &format!("{number:012}"),
+            LABEL,
+            &format!("web{number}.test"),
+        );
+        engine.0.control().put(container);
+    }
+    let server = serve(&engine, "")?;
+    server
+        .ports
+        .await_address("web1099.test", [192, 0, 2, 10])?;
+    let at = format!("portolan/{}", server.ports.dns);
+    eventually(|| {
+        let mut command = portolan().args(["containers", "--at", &at]).start()?;
+        ensure!(command.wait()?.success());
+        let lines = command.lines();
+        let count = |text: &str| lines.iter().filter(|line| line.contains(text)).count();
+        ensure!(count("192.0.2.10") == 1_100 && count("PROJECT") == 1);
+        Ok(())
+    })
 }
 
 fn serve(engine: &EngineFixture, properties: &str) -> anyhow::Result<TestServer> {

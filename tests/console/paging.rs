@@ -149,6 +149,39 @@ fn a_change_between_two_pages_does_not_make_the_next_one_read_all_records() -> a
 }
 
 #[test]
+fn two_clients_page_through_changing_records_at_once() -> anyhow::Result<()> {
+    let state = TempDir::new()?;
+    let server = start(&state, 20)?;
+    let path = "records?type=TXT&limit=3";
+    let whole = all_items(&server, "records?type=TXT", 1_000, None)?;
+    let mut clients = [page(&server, path)?, Value::Null];
+    // The second client starts after a change, and so reads another listing.
+    let record = r#"{"ttl": 60, "values": ["new"]}"#;
+    send(
+        &server,
+        HttpRequest::new("PUT", "/api/v1/records/zz.example.net/TXT").body(record),
+    )?;
+    clients[1] = page(&server, "records?type=TXT&limit=2")?;
+
+    let mut seen = [Vec::new(), Vec::new()];
+    while clients.iter().any(Value::is_object) {
+        for (last, seen) in clients.iter_mut().zip(&mut seen) {
+            seen.extend(last["items"].as_array().into_iter().flatten().cloned());
+            *last = match last["next"].as_str() {
+                Some(next) => page(&server, &format!("{path}&after={next}"))?,
+                None => Value::Null,
+            };
+        }
+    }
+    ensure!(seen[1].len() == whole.len() + 1);
+    for mut items in seen {
+        items.retain(|item| item["name"] != "zz.example.net.");
+        ensure!(items == whole);
+    }
+    Ok(())
+}
+
+#[test]
 fn the_command_prints_all_pages_under_one_heading() -> anyhow::Result<()> {
     let state = TempDir::new()?;
     let server = start(&state, 1_200)?;
@@ -160,6 +193,24 @@ fn the_command_prints_all_pages_under_one_heading() -> anyhow::Result<()> {
     let lines = command.lines();
     ensure!(lines.len() == 1 + 2 * 1_200, "{} lines", lines.len());
     ensure!(lines.iter().rposition(|line| line.starts_with("NAME")) == Some(0));
+    Ok(())
+}
+
+#[test]
+fn the_overview_of_blocking_has_the_rules_of_all_pages_under_one_heading() -> anyhow::Result<()> {
+    let state = TempDir::new()?;
+    let server = start(&state, 1)?;
+    let backup = file_with(rules(2_500, "example.com")).to_string();
+    send(
+        &server,
+        HttpRequest::new("POST", "/api/v1/restore").body(&backup),
+    )?;
+    let at = format!("portolan/{}", server.ports.dns);
+    let mut command = portolan().args(["block", "--at", &at]).start()?;
+    ensure!(command.wait()?.success());
+    let lines = command.lines();
+    let count = |text: &str| lines.iter().filter(|line| line.contains(text)).count();
+    ensure!(count("example.com") == 2_500 && count("RULE ") == 1);
     Ok(())
 }
 

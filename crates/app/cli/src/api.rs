@@ -27,7 +27,7 @@ pub struct ServerConnectionArgs {
 }
 
 /// The number of items that a command requests at a time.
-const PAGE_SIZE: usize = 1_000;
+pub const PAGE_SIZE: usize = 1_000;
 
 /// Sends a `GET` request for `path` to the selected server, and returns the body.
 pub fn fetch(
@@ -148,8 +148,15 @@ pub fn show(server: &ServerConnectionArgs, body: &str, lines: Vec<String>) {
 pub fn show_part(server: &ServerConnectionArgs, body: &str, lines: Vec<String>, is_first: bool) {
     if is_first {
         show(server, body, lines);
-    } else if lines.len() > 1 {
-        print(&escape_lines(&lines[1..]).join("\n"));
+    } else if let Some((_, rows)) = lines.split_first() {
+        show_lines(rows);
+    }
+}
+
+/// Prints lines that follow those of [`show`], and escapes them likewise.
+pub fn show_lines(lines: &[String]) {
+    if !lines.is_empty() {
+        print(&escape_lines(lines).join("\n"));
     }
 }
 

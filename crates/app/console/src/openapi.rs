@@ -110,6 +110,17 @@ impl Operation {
             .query("after", "The value of `next` from the previous page")
     }
 
+    /// Like [`Self::paginated`], for a list that is returned whole by default.
+    pub(crate) fn paginated_on_request(self) -> Self {
+        let schema = json!({"type": "integer", "minimum": 1, "maximum": MAX_LIMIT});
+        self.typed_query(
+            "limit",
+            "The maximum number of items, if the list should have pages",
+            &schema,
+        )
+        .query("after", "The value of `next` from the previous page")
+    }
+
     /// States that the request needs the token or a login.
     pub fn authorized(self) -> Self {
         Self {

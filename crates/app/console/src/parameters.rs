@@ -89,6 +89,11 @@ impl<C> PageParameters<C> {
         self.limit
             .map_or(DEFAULT_LIMIT, |Parsed(Limit(limit))| limit)
     }
+
+    /// Returns whether the request has either parameter.
+    pub(crate) fn is_given(&self) -> bool {
+        self.limit.is_some() || self.after.is_some()
+    }
 }
 
 impl From<PageParameters<String>> for PageRequest {
@@ -250,7 +255,7 @@ pub fn paginated<T>(
 }
 
 /// Like [`paginated`], for a list that can be long. `all` makes it, unless `pager` still has it.
-pub fn paginated_by<T>(
+pub fn paginated_by<T: Send + 'static>(
     pager: &ListPager<T>,
     query: &str,
     all: impl FnOnce() -> Vec<T>,

@@ -16,7 +16,6 @@ use portolan_docker::Linger;
 use portolan_docker_cluster::ContainerEngineHandle;
 use portolan_forward::Resolver;
 use portolan_problems::ProblemReporter;
-use portolan_proxies::PROXY_PATH;
 use portolan_runtime::clock::{now, wall_time};
 use portolan_server::RuntimeServerBlock;
 use portolan_table::{SourceGroupKind, TableLayerId};
@@ -26,6 +25,7 @@ use tokio::time::timeout;
 use self::block::ActiveServerBlock;
 use self::directive::DirectiveKind;
 use self::inspector::RecordSourceInfo;
+use crate::containers::is_site_kind;
 
 /// A shared handle to the active configuration, which each reload replaces.
 #[derive(Clone, Default)]
@@ -88,7 +88,7 @@ impl ActiveConfigSnapshot {
         self.sources
             .iter()
             .flat_map(|source| source.definition.kinds)
-            .any(|kind| *kind.group == PROXY_PATH)
+            .any(|kind| is_site_kind(kind))
     }
 
     /// Returns the first configured address of the host.

@@ -47,8 +47,8 @@ pub struct EngineContainers {
 type ContainerKey = (String, String, String);
 
 /// The most memory that the list takes for a source of containers or sites, and for each of its rows.
-const SOURCE_BYTES: usize = 700;
-const ROW_BYTES: usize = 700;
+const SOURCE_BYTES: usize = 1_500;
+const ROW_BYTES: usize = 800;
 
 impl ServerView {
     /// Checks that the list of all containers and sites fits into the memory.
@@ -60,7 +60,7 @@ impl ServerView {
         let Some(listing) = self.list_rows().await else {
             return Ok(());
         };
-        let checked = scan::run(move || GrowthBudget::check(list_memory(&listing)));
+        let checked = scan::run(move || GrowthBudget::check(memory_of_all(&listing)));
         checked.await.unwrap_or(Ok(()))
     }
 
@@ -175,22 +175,32 @@ impl ServerView {
     }
 }
 
+/// Estimates the memory of a list of containers and sites, which are `sources` with `rows` in the table.
+pub fn list_memory(sources: usize, rows: usize) -> usize {
+    sources * SOURCE_BYTES + rows * ROW_BYTES
+}
+
 /// Estimates the memory of the list of all containers and sites.
-fn list_memory(listing: &TableRecordListing) -> usize {
-    let is_listed = |(kind, _): (&SourceKind, _)| kind.is_workload || *kind.group == PROXY_PATH;
+fn memory_of_all(listing: &TableRecordListing) -> usize {
+    let is_listed = |(kind, _): (&SourceKind, _)| kind.is_workload || is_site_kind(kind);
     let listed: Vec<_> = listing
         .sources()
         .map(|source| source.map(describe).is_some_and(is_listed))
         .collect();
-    let mut bytes = SOURCE_BYTES * listed.iter().filter(|is_listed| **is_listed).count();
+    let sources = listed.iter().filter(|is_listed| **is_listed).count();
+    let mut listed_rows = 0;
     listing.for_each(|_, rows| {
-        bytes += ROW_BYTES
-            * rows
-                .values()
-                .filter(|(source, _)| listed.get(*source) == Some(&true))
-                .count();
+        listed_rows += rows
+            .values()
+            .filter(|(source, _)| listed.get(*source) == Some(&true))
+            .count();
     });
-    bytes
+    list_memory(sources, listed_rows)
+}
+
+/// Returns whether a source of this kind is a site in the files of a reverse proxy.
+pub(crate) fn is_site_kind(kind: &SourceKind) -> bool {
+    *kind.group == PROXY_PATH
 }
 
 /// Returns `own_host`, or the address of an engine that is on another host.

@@ -1,12 +1,15 @@
 //! Pagination of long lists.
 
-use std::time::{Duration, Instant};
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
 use std::vec;
 
 use parking_lot::Mutex;
-use portolan_runtime::clock::now;
+use portolan_runtime::Tasks;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use tokio::time::{Instant, sleep_until};
 
 /// One page of a list in the API.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -32,7 +35,11 @@ pub struct PageRequest {
 /// The pages of a list that has no version and must be made as a whole. A client that reads page after page
 /// gets them from one list, so that the time is linear.
 #[derive(Debug)]
-pub struct ListPager<T>(Mutex<Option<Continuation<T>>>);
+pub struct ListPager<T> {
+    /// The lists that clients are reading, oldest first.
+    open: Arc<Mutex<VecDeque<Continuation<T>>>>,
+    tasks: Tasks,
+}
 
 /// The request that would follow the last page, and the items for it.
 #[derive(Debug)]
@@ -53,6 +60,8 @@ struct ListRemainder<T> {
 /// The time after a page in which the next one is taken from the same list.
 const CONTINUATION_TIME: Duration = Duration::from_secs(1);
 
+const MAX_OPEN_LISTS: usize = 4;
+
 impl<T> ListPage<T> {
     /// Returns the `wanted` page of the list `all`, whose items each have a unique `key`. Returns
     /// `None` if no item has the key `wanted.after`.
@@ -61,9 +70,17 @@ impl<T> ListPage<T> {
     }
 }
 
-impl<T> ListPager<T> {
+impl<T: Send + 'static> ListPager<T> {
+    /// Creates a pager whose timers run as `tasks`.
+    pub fn new(tasks: &Tasks) -> Self {
+        Self {
+            open: Arc::default(),
+            tasks: tasks.clone(),
+        }
+    }
+
     /// Like [`ListPage::paginate`]. `all` makes the list of the items that match `search`, and is not called
-    /// for a request that continues the last page at once.
+    /// for a request that continues an earlier page at once.
     pub fn page(
         &self,
         search: &str,
@@ -71,28 +88,71 @@ impl<T> ListPager<T> {
         all: impl FnOnce() -> Vec<T>,
         key: impl Fn(&T) -> String,
     ) -> Option<ListPage<T>> {
-        let last = self.0.lock().take();
-        let continued = last.filter(|last| {
-            last.search == search && wanted.after.as_ref() == Some(&last.next) && now() < last.until
-        });
-        let mut rest = match continued {
-            Some(last) => last.rest,
-            None => ListRemainder::after(all(), wanted, &key)?,
-        };
-        let page = rest.take_page(wanted.limit, key);
-        *self.0.lock() = page.next.clone().map(|next| Continuation {
-            search: search.to_owned(),
-            next,
-            until: now() + CONTINUATION_TIME,
-            rest,
-        });
-        Some(page)
+        self.continued_page(search, wanted, &key)
+            .or_else(|| self.page_of(search, wanted, all(), &key))
     }
-}
 
-impl<T> Default for ListPager<T> {
-    fn default() -> Self {
-        Self(Mutex::new(None))
+    /// Returns the `wanted` page, if it continues a recent one with the same `search`.
+    pub fn continued_page(
+        &self,
+        search: &str,
+        wanted: &PageRequest,
+        key: impl Fn(&T) -> String,
+    ) -> Option<ListPage<T>> {
+        let after = wanted.after.as_ref()?;
+        let mut open = self.open.lock();
+        let position = open
+            .iter()
+            .rposition(|list| list.search == search && list.next == *after)?;
+        let rest = open.remove(position)?.rest;
+        drop(open);
+        Some(self.take_page(search, wanted, rest, key))
+    }
+
+    /// Like [`ListPage::paginate`], and keeps the rest of `all` for the next page.
+    pub fn page_of(
+        &self,
+        search: &str,
+        wanted: &PageRequest,
+        all: Vec<T>,
+        key: impl Fn(&T) -> String,
+    ) -> Option<ListPage<T>> {
+        let rest = ListRemainder::after(all, wanted, &key)?;
+        Some(self.take_page(search, wanted, rest, key))
+    }
+
+    fn take_page(
+        &self,
+        search: &str,
+        wanted: &PageRequest,
+        mut rest: ListRemainder<T>,
+        key: impl Fn(&T) -> String,
+    ) -> ListPage<T> {
+        let page = rest.take_page(wanted.limit, key);
+        if let Some(next) = &page.next {
+            self.keep(Continuation {
+                search: search.to_owned(),
+                next: next.clone(),
+                until: Instant::now() + CONTINUATION_TIME,
+                rest,
+            });
+        }
+        page
+    }
+
+    /// Keeps the rest of a list until its time is up, in the place of the oldest if there are too many.
+    fn keep(&self, list: Continuation<T>) {
+        let until = list.until;
+        let mut open = self.open.lock();
+        if open.len() == MAX_OPEN_LISTS {
+            open.pop_front();
+        }
+        open.push_back(list);
+        let open = Arc::clone(&self.open);
+        self.tasks.spawn(async move {
+            sleep_until(until).await;
+            open.lock().retain(|list| list.until > until);
+        });
     }
 }
 
@@ -139,23 +199,35 @@ mod tests {
         assert_eq!(ListPage::paginate(vec![1], &wanted, i32::to_string), None);
     }
 
+    /// Returns the page of one item that follows `after`. The list is `all`, unless the pager has kept one.
+    fn page(pager: &ListPager<i32>, search: &str, after: Option<&str>, all: &[i32]) -> Vec<i32> {
+        let wanted = PageRequest {
+            after: after.map(str::to_owned),
+            limit: 1,
+        };
+        pager
+            .page(search, &wanted, || all.to_vec(), i32::to_string)
+            .unwrap()
+            .items
+    }
+
     #[tokio::test(start_paused = true)]
     async fn only_a_prompt_request_for_the_next_page_continues_the_list() {
-        let pager = ListPager::default();
-        let page = |search, after: Option<&str>, all: &[i32]| {
-            let wanted = PageRequest {
-                after: after.map(str::to_owned),
-                limit: 1,
-            };
-            pager
-                .page(search, &wanted, || all.to_vec(), i32::to_string)
-                .unwrap()
-                .items
-        };
-        assert_eq!(page("", None, &[1, 2, 3]), [1]);
-        assert_eq!(page("", Some("1"), &[]), [2]);
-        assert_eq!(page("other", Some("2"), &[2, 4, 5]), [4]);
-        tokio::time::advance(CONTINUATION_TIME).await;
-        assert_eq!(page("other", Some("4"), &[4, 6]), [6]);
+        let pager = ListPager::new(&Tasks::default());
+        assert_eq!(page(&pager, "", None, &[1, 2, 3]), [1]);
+        assert_eq!(page(&pager, "", Some("1"), &[]), [2]);
+        assert_eq!(page(&pager, "other", Some("2"), &[2, 4, 5]), [4]);
+        tokio::time::sleep(2 * CONTINUATION_TIME).await;
+        assert!(pager.open.lock().is_empty());
+        assert_eq!(page(&pager, "other", Some("4"), &[4, 6]), [6]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn two_clients_each_continue_their_own_list() {
+        let pager = ListPager::new(&Tasks::default());
+        assert_eq!(page(&pager, "odd", None, &[1, 3]), [1]);
+        assert_eq!(page(&pager, "even", None, &[2, 4]), [2]);
+        assert_eq!(page(&pager, "odd", Some("1"), &[]), [3]);
+        assert_eq!(page(&pager, "even", Some("2"), &[]), [4]);
     }
 }

@@ -40,6 +40,7 @@ impl MemberReporter {
             items,
             sites,
             notes,
+            next: None,
         }
     }
 

@@ -4,10 +4,14 @@ mod block;
 mod client;
 mod group;
 
+use std::mem;
+
 use portolan_cli::admin_client::AdminApiAddress;
-use portolan_cli::api::{ServerConnectionArgs, api_path, parse_response, post, show};
+use portolan_cli::api::{
+    PAGE_SIZE, ServerConnectionArgs, api_path, parse_response, post, show, show_part,
+};
 use portolan_cli::exit::EXIT_NO_RECORDS;
-use portolan_cli::terminal::print_error;
+use portolan_cli::terminal::{print, print_error};
 use portolan_daemon::ServerOptions;
 use portolan_inspection::ListPage;
 use serde::Serialize;
@@ -44,11 +48,16 @@ fn list<T: DeserializeOwned + Serialize>(
     endpoint: &str,
     format: fn(&[T]) -> Vec<String>,
 ) -> anyhow::Result<u8> {
-    let items = all_pages(
-        &AdminApiAddress::find(options, server.at.as_deref())?,
-        endpoint,
-    )?;
-    show(server, &serde_json::to_string(&items)?, format(&items));
+    let address = AdminApiAddress::find(options, server.at.as_deref())?;
+    if server.json {
+        let items: Vec<T> = all_pages(&address, endpoint)?;
+        print(&serde_json::to_string(&items)?);
+        return Ok(0);
+    }
+    let mut is_first = true;
+    for_each_page(&address, endpoint, |items: Vec<T>| {
+        show_part(server, "", format(&items), mem::take(&mut is_first));
+    })?;
     Ok(0)
 }
 
@@ -57,18 +66,28 @@ fn all_pages<T: DeserializeOwned>(
     endpoint: &str,
 ) -> anyhow::Result<Vec<T>> {
     let mut items = Vec::new();
+    for_each_page(server, endpoint, |page| items.extend(page))?;
+    Ok(items)
+}
+
+/// Passes the items of each page to `each`, as soon as they have arrived.
+fn for_each_page<T: DeserializeOwned>(
+    server: &AdminApiAddress,
+    endpoint: &str,
+    mut each: impl FnMut(Vec<T>),
+) -> anyhow::Result<()> {
     let mut after = None;
-    let limit = "1000".to_owned();
+    let limit = PAGE_SIZE.to_string();
     loop {
         let path = api_path(
             endpoint,
             &[("limit", Some(&limit)), ("after", after.as_ref())],
         );
         let page: ListPage<T> = parse_response(&server.get(&path)?)?;
-        items.extend(page.items);
+        each(page.items);
         after = page.next;
         if after.is_none() {
-            return Ok(items);
+            return Ok(());
         }
     }
 }

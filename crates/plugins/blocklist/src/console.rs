@@ -101,7 +101,7 @@ impl RoutePlugin for BlocklistService {
                 BlockPauseItem::clients,
             ))
         });
-        let paged = (state.clone(), Arc::new(ListPager::default()));
+        let paged = (state.clone(), Arc::new(ListPager::new(&console.tasks)));
         let clients = handler(&paged, async |(state, pager), request| {
             let configured = state.console.view.clients.configured_names();
             let all = || NamedClientItem::all(&state.service.index(), &configured);

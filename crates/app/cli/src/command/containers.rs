@@ -3,9 +3,12 @@
 use portolan_daemon::ServerOptions;
 use portolan_inspection::containers::{ContainerItem, ContainerList};
 
-use crate::api::{ServerConnectionArgs, api_path, fetch, parse_response, show};
+use crate::admin_client::AdminApiAddress;
+use crate::api::{
+    PAGE_SIZE, ServerConnectionArgs, api_path, parse_response, show_lines, show_part,
+};
 use crate::show::columns::table;
-use crate::terminal::print_error;
+use crate::terminal::{print, print_error};
 
 /// The arguments of `portolan containers`.
 #[derive(Debug, clap::Args)]
@@ -16,11 +19,70 @@ pub(super) struct ContainersArgs {
     server: ServerConnectionArgs,
 }
 
+/// The sentences that follow the table.
+#[derive(Default)]
+struct Remarks {
+    faults: Vec<String>,
+    hints: Vec<String>,
+    notes: Vec<String>,
+}
+
 /// Runs `portolan containers`.
 pub(super) fn run(options: &ServerOptions, args: &ContainersArgs) -> anyhow::Result<u8> {
-    let path = api_path("containers", &[("q", args.text.as_ref())]);
-    let body = fetch(options, &args.server, &path)?;
-    let ContainerList { items, notes, .. } = parse_response(&body)?;
+    let address = AdminApiAddress::find(options, args.server.at.as_deref())?;
+    let search = ("q", args.text.as_ref());
+    if args.server.json {
+        print(&address.get(&api_path("containers", &[search]))?);
+        return Ok(0);
+    }
+
+    let limit = PAGE_SIZE.to_string();
+    let mut after = None;
+    let mut count = 0;
+    let mut remarks = Remarks::default();
+    loop {
+        let parameters = [search, ("limit", Some(&limit)), ("after", after.as_ref())];
+        let body = address.get(&api_path("containers", &parameters))?;
+        let page: ContainerList = parse_response(&body)?;
+        show_part(&args.server, &body, show_table(&page.items), count == 0);
+        count += page.items.len();
+        remarks.add(&page);
+        // The sites come last, and are not printed.
+        if page.next.is_none() || !page.sites.is_empty() {
+            break;
+        }
+        after = page.next;
+    }
+    show_lines(&remarks.into_lines());
+    if count == 0 {
+        print_error("No containers found. portolan status shows whether an engine is connected.");
+    }
+    Ok(0)
+}
+
+impl Remarks {
+    fn add(&mut self, page: &ContainerList) {
+        self.faults
+            .extend(page.items.iter().filter_map(describe_fault));
+        self.hints
+            .extend(page.items.iter().filter_map(describe_hint));
+        for note in &page.notes {
+            if !self.notes.contains(note) {
+                self.notes.push(note.clone());
+            }
+        }
+    }
+
+    fn into_lines(self) -> Vec<String> {
+        [self.faults, self.hints, self.notes]
+            .into_iter()
+            .flatten()
+            .flat_map(|remark| [String::new(), remark])
+            .collect()
+    }
+}
+
+fn show_table(items: &[ContainerItem]) -> Vec<String> {
     let head = [
         "HOST",
         "PROJECT",
@@ -32,22 +94,7 @@ pub(super) fn run(options: &ServerOptions, args: &ContainersArgs) -> anyhow::Res
     ]
     .map(str::to_owned);
     let rows: Vec<_> = [head].into_iter().chain(items.iter().map(cells)).collect();
-    let mut lines = table(&rows);
-
-    let hints = items.iter().filter_map(describe_hint);
-    for remark in items
-        .iter()
-        .filter_map(describe_fault)
-        .chain(hints)
-        .chain(notes)
-    {
-        lines.extend([String::new(), remark]);
-    }
-    show(&args.server, &body, lines);
-    if items.is_empty() && !args.server.json {
-        print_error("No containers found. portolan status shows whether an engine is connected.");
-    }
-    Ok(0)
+    table(&rows)
 }
 
 fn cells(item: &ContainerItem) -> [String; 7] {

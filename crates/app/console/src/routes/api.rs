@@ -32,7 +32,7 @@ use crate::parameters::{self, ClientListParams, paginated, paginated_by};
 const MAX_TOP_NAMES: usize = 10;
 
 pub(super) fn api_routes(console: &Console) -> Vec<AdminRoute> {
-    let state = (console.clone(), Arc::new(ListPager::default()));
+    let state = (console.clone(), Arc::new(ListPager::new(&console.tasks)));
     let clients = handler(&state, async |(console, pager), request| {
         let params = Fields::parse(&request.query).and_then(ClientListParams::read);
         respond(params.and_then(|params| list_clients(&console, &pager, &params)))
@@ -123,7 +123,7 @@ fn openapi_route(console: &Console) -> AdminRoute {
 }
 
 fn upstreams_route(console: &Console) -> AdminRoute {
-    let state = (console.clone(), Arc::new(ListPager::default()));
+    let state = (console.clone(), Arc::new(ListPager::new(&console.tasks)));
     get(
         "/api/v1/upstreams",
         &state,

@@ -29,7 +29,8 @@ fn built_in() -> Vec<Operation> {
         Operation::list::<RecordItem>("/records", "The local records by name, forward names first")
             .parameters::<RecordParameters>(),
         Operation::new::<ContainerList>("get", "/containers", "The containers of all members")
-            .parameters::<ContainerSearch>(),
+            .parameters::<ContainerSearch>()
+            .paginated_on_request(),
         Operation::new::<PasswordChange>(
             "post",
             "/password",

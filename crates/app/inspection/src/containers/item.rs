@@ -23,6 +23,8 @@ pub struct ContainerList {
     pub sites: Vec<SiteItem>,
     /// A sentence for each reason why details are missing.
     pub notes: Vec<String>,
+    /// The value of `after` that requests the next page; `None` on the last page.
+    pub next: Option<String>,
 }
 
 /// A container or a Swarm service.

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use portolan_proto::Name;
-use portolan_proxies::PROXY_PATH;
 use portolan_table::{
     HiddenRecordReason, SourceDetails, SourceKind, TableRecordListing, TableSnapshot,
 };
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::is_site_kind;
 use super::item::{has_all_words, site_url};
 use crate::active::ActiveConfigSnapshot;
 use crate::records::hidden::TableRecordsOfName;
@@ -80,7 +80,7 @@ fn read_sites(
     config: &ActiveConfigSnapshot,
     own_host: &str,
 ) -> Vec<SiteItem> {
-    let is_site = |(kind, _): &(&SourceKind, SourceDetails)| *kind.group == PROXY_PATH;
+    let is_site = |(kind, _): &(&SourceKind, SourceDetails)| is_site_kind(kind);
     let sources: Vec<_> = listing
         .sources()
         .map(|source| source.map(describe).filter(is_site))

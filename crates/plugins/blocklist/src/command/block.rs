@@ -1,17 +1,20 @@
 //! `portolan block`: shows and changes lists, rules and pauses.
 
+use std::mem;
+
 use clap::Subcommand;
 use clap::builder::NonEmptyStringValueParser;
 use portolan_cli::admin_client::{AdminApiAddress, RequestRefusedError};
-use portolan_cli::api::{ServerConnectionArgs, api_path, show};
+use portolan_cli::api::{ServerConnectionArgs, api_path, show, show_lines};
 use portolan_cli::exit::EXIT_DEGRADED;
+use portolan_cli::terminal::print;
 use portolan_cli::{CommandGroup, PluginCommand};
 use portolan_daemon::ServerOptions;
 use portolan_household::catalog::CATALOG;
 
-use super::{all_pages, change, checked_duration, joined, list};
-use crate::console::items::BlockingOverview;
-use crate::console::text::{show_blocking, show_catalog, show_services};
+use super::{all_pages, change, checked_duration, for_each_page, joined, list};
+use crate::console::items::{BlockListItem, BlockPauseItem, BlockRuleItem, BlockingOverview};
+use crate::console::text::{show_catalog, show_lists, show_rules, show_services};
 
 /// Show the block lists (exit code 4 if one is failing), or change lists, rules and pauses
 #[derive(Debug, clap::Parser)]
@@ -268,18 +271,47 @@ fn mark(always: bool, no_always: bool) -> Option<String> {
 
 fn overview(options: &ServerOptions, args: &ServerConnectionArgs) -> anyhow::Result<u8> {
     let server = AdminApiAddress::find(options, args.at.as_deref())?;
-    let overview = BlockingOverview {
-        lists: all_pages(&server, "block/lists")?,
-        rules: unless_refused(all_pages(&server, "block/rules"))?,
-        pauses: unless_refused(all_pages(&server, "block/pauses"))?,
-    };
-    show(
-        args,
-        &serde_json::to_string(&overview)?,
-        show_blocking(&overview),
-    );
-    let is_failing = overview.lists.iter().any(|list| list.error.is_some());
+    let lists: Vec<BlockListItem> = all_pages(&server, "block/lists")?;
+    let is_failing = lists.iter().any(|list| list.error.is_some());
+    if args.json {
+        let overview = BlockingOverview {
+            lists,
+            rules: unless_refused(all_pages(&server, "block/rules"))?,
+            pauses: unless_refused(all_pages(&server, "block/pauses"))?,
+        };
+        print(&serde_json::to_string(&overview)?);
+    } else {
+        show(args, "", show_lists(&lists));
+        if unless_refused(print_rules_and_pauses(&server))?.is_none() {
+            let note = "To see rules and pauses, run this command as root on the server's host.";
+            show_lines(&[String::new(), note.to_owned()]);
+        }
+    }
     Ok(if is_failing { EXIT_DEGRADED } else { 0 })
+}
+
+fn print_rules_and_pauses(server: &AdminApiAddress) -> anyhow::Result<()> {
+    let mut is_first = true;
+    for_each_page(server, "block/rules", |rules: Vec<BlockRuleItem>| {
+        if rules.is_empty() {
+            return;
+        }
+        let lines = show_rules(&rules);
+        if mem::take(&mut is_first) {
+            print("");
+            show_lines(&lines);
+        } else {
+            show_lines(&lines[1..]);
+        }
+    })?;
+
+    let pauses: Vec<BlockPauseItem> = all_pages(server, "block/pauses")?;
+    if !pauses.is_empty() {
+        let sentences: Vec<_> = pauses.iter().map(BlockPauseItem::sentence).collect();
+        print("");
+        show_lines(&sentences);
+    }
+    Ok(())
 }
 
 /// Converts the error for missing rights to `None`.

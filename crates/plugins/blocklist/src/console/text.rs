@@ -10,45 +10,31 @@ use portolan_inspection::text::elapsed_since;
 use portolan_text::shell_word;
 
 use super::items::{
-    BlockListItem, BlockPauseItem, BlockRuleEffect, BlockRuleItem, BlockingOverview, GroupItem,
-    NamedClientItem, ServiceItem,
+    BlockListItem, BlockPauseItem, BlockRuleEffect, BlockRuleItem, GroupItem, NamedClientItem,
+    ServiceItem,
 };
 use super::outlook::{ClockTime, Outlook};
 
-/// Formats the lists, rules and pauses as lines for a terminal.
-pub(crate) fn show_blocking(overview: &BlockingOverview) -> Vec<String> {
-    let mut lines = match &overview.lists[..] {
+pub(crate) fn show_lists(lists: &[BlockListItem]) -> Vec<String> {
+    match lists {
         [] => vec!["No lists are configured. portolan block list catalog shows some.".to_owned()],
         lists => list_table(lists),
-    };
-    let (Some(rules), Some(pauses)) = (&overview.rules, &overview.pauses) else {
-        let note = "To see rules and pauses, run this command as root on the server's host.";
-        lines.extend([String::new(), note.to_owned()]);
-        return lines;
-    };
-    if !rules.is_empty() {
-        let rows = rules.iter().map(|rule| {
-            let comment = rule.comment.as_deref().unwrap_or("-");
-            [
-                &rule.action.to_string(),
-                &rule.label_with_time(),
-                &rule.clients(),
-                &rule.author,
-                comment,
-            ]
-            .map(str::to_owned)
-        });
-        lines.push(String::new());
-        lines.extend(titled(
-            ["RULE", "NAME", "CLIENT", "AUTHOR", "COMMENT"],
-            rows,
-        ));
     }
-    if !pauses.is_empty() {
-        lines.push(String::new());
-        lines.extend(pauses.iter().map(BlockPauseItem::sentence));
-    }
-    lines
+}
+
+pub(crate) fn show_rules(rules: &[BlockRuleItem]) -> Vec<String> {
+    let rows = rules.iter().map(|rule| {
+        let comment = rule.comment.as_deref().unwrap_or("-");
+        [
+            &rule.action.to_string(),
+            &rule.label_with_time(),
+            &rule.clients(),
+            &rule.author,
+            comment,
+        ]
+        .map(str::to_owned)
+    });
+    titled(["RULE", "NAME", "CLIENT", "AUTHOR", "COMMENT"], rows)
 }
 
 pub(crate) fn show_catalog() -> Vec<String> {
@@ -290,7 +276,7 @@ impl BlockPauseItem {
         audience_text(self.client.as_ref(), self.group.as_ref())
     }
 
-    pub(super) fn sentence(&self) -> String {
+    pub(crate) fn sentence(&self) -> String {
         let remaining = age(Duration::from_secs(self.remaining_s));
         format!(
             "Blocking is paused for {} for another {remaining}.",
