@@ -1,5 +1,6 @@
 //! Scans a snapshot of one member's history.
 
+use std::collections::VecDeque;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::ops::Range;
 
@@ -50,7 +51,8 @@ struct HistoryScan<'a> {
 struct AcceptedValues {
     clients: Vec<bool>,
     details: Vec<bool>,
-    names: Vec<bool>,
+    /// `None` if the search has no condition for names.
+    names: Option<Vec<bool>>,
 }
 
 /// Searches `segments`. This takes time in proportion to their size, so it must not run on a thread
@@ -141,9 +143,14 @@ impl HistoryScan<'_> {
             until_ms,
             ..
         } = self.bounds;
-        let mut name_counts = vec![0; accepted.names.len()];
+        let mut name_counts = Vec::new();
+        if self.search.top_names > 0 {
+            name_counts.resize(chunk.tables().names.len(), 0);
+        }
         let mut client_counts = vec![0; accepted.clients.len()];
-        let mut page = Vec::new();
+        // The newest rows for the page, and one more that shows whether the page is the last.
+        let mut page = VecDeque::new();
+        let room = self.search.limit.saturating_sub(self.result.items.len());
         for row in chunk.rows() {
             if row.id < ids.start
                 || row.last_ms() < *since_ms
@@ -158,12 +165,15 @@ impl HistoryScan<'_> {
             add_count(&mut name_counts, row.name, row.count);
             add_count(&mut client_counts, row.client, row.count);
             if row.id < ids.end && !self.result.has_more {
-                page.push(row);
+                if page.len() > room {
+                    page.pop_front();
+                }
+                page.push_back(row);
             }
         }
         if !page.is_empty() || self.search.top_names > 0 || self.search.top_clients > 0 {
             let tables = chunk.tables();
-            self.add_items(&tables, &page);
+            self.add_items(&tables, page.make_contiguous());
             self.add_top(&tables, &name_counts, &client_counts);
         }
     }
@@ -196,6 +206,13 @@ impl HistoryScan<'_> {
             return None;
         }
 
+        if self.matchers.is_empty() {
+            return Some(AcceptedValues {
+                names: None,
+                clients,
+                details,
+            });
+        }
         let mut wire = Vec::new();
         let mut text = Vec::new();
         let names: Vec<_> = chunk
@@ -213,7 +230,7 @@ impl HistoryScan<'_> {
         }
 
         Some(AcceptedValues {
-            names,
+            names: Some(names),
             clients,
             details,
         })
@@ -264,7 +281,7 @@ impl AcceptedValues {
     #[inline]
     fn contains(&self, row: &ChunkRow) -> bool {
         let has = |values: &[bool], position: u16| values.get(usize::from(position)) == Some(&true);
-        has(&self.names, row.name)
+        self.names.as_ref().is_none_or(|names| has(names, row.name))
             && has(&self.clients, row.client)
             && has(&self.details, row.details)
     }
