@@ -23,7 +23,7 @@ use crate::docker::fake::FakeEngine;
 use crate::server::TestServer;
 
 /// The host name in the server's certificate.
-pub(super) const NAME: &str = "dns.example.org";
+pub(crate) const NAME: &str = "dns.example.org";
 
 /// The container's DNS name.
 pub(super) const WEB: &str = "web.example.org";
@@ -35,7 +35,7 @@ pub(super) const ADDRESS: &str = "127.0.0.80";
 pub(super) const TLS: &str = "tls cert.pem key.pem";
 
 /// A client-side TLS connection.
-pub(super) type TlsClientStream = StreamOwned<ClientConnection, TcpStream>;
+pub(crate) type TlsClientStream = StreamOwned<ClientConnection, TcpStream>;
 
 /// A server with plain, TLS, HTTPS and QUIC listeners and one container. Unknown names below
 /// `example.net` fall through; others are dropped.
@@ -150,21 +150,9 @@ impl EncryptedFixture {
         ))
     }
 
-    /// Returns a TLS client configuration that trusts the server's CA and offers `protocol` through
-    /// ALPN, if given.
+    /// Returns the [`client_config`] for the server's CA.
     pub(super) fn client(&self, protocol: Option<&str>) -> anyhow::Result<Arc<ClientConfig>> {
-        let mut roots = RootCertStore::empty();
-        roots.add(CertificateDer::from_pem_slice(
-            self.authority.pem().as_bytes(),
-        )?)?;
-        let mut config =
-            ClientConfig::builder_with_provider(portolan_testkit::tls::crypto_provider())
-                .with_safe_default_protocol_versions()?
-                .with_root_certificates(roots)
-                .with_no_client_auth();
-        config.alpn_protocols.extend(protocol.map(Vec::from));
-        config.enable_early_data = true;
-        Ok(Arc::new(config))
+        client_config(&self.authority, protocol)
     }
 
     /// Connects over TLS with `name` as the server name.
@@ -185,6 +173,22 @@ impl EncryptedFixture {
     }
 }
 
+/// Returns a TLS client configuration that trusts `authority` and offers `protocol` through ALPN, if given.
+pub(crate) fn client_config(
+    authority: &TestAuthority,
+    protocol: Option<&str>,
+) -> anyhow::Result<Arc<ClientConfig>> {
+    let mut roots = RootCertStore::empty();
+    roots.add(CertificateDer::from_pem_slice(authority.pem().as_bytes())?)?;
+    let mut config = ClientConfig::builder_with_provider(portolan_testkit::tls::crypto_provider())
+        .with_safe_default_protocol_versions()?
+        .with_root_certificates(roots)
+        .with_no_client_auth();
+    config.alpn_protocols.extend(protocol.map(Vec::from));
+    config.enable_early_data = true;
+    Ok(Arc::new(config))
+}
+
 /// Returns the loopback address with `port`.
 pub(super) fn local(port: u16) -> SocketAddr {
     SocketAddr::from(([127, 0, 0, 1], port))
@@ -203,7 +207,7 @@ pub(super) fn await_port(process: &TestProcess, port: u16) -> anyhow::Result<()>
 }
 
 /// Wraps a stream in TLS. The handshake happens with the first message.
-pub(super) fn encrypt(
+pub(crate) fn encrypt(
     config: Arc<ClientConfig>,
     name: &str,
     stream: TcpStream,
@@ -217,18 +221,18 @@ pub(super) fn encrypt(
 }
 
 /// Returns an A query for `name` with ID 0.
-pub(super) fn query(name: &str) -> Query {
+pub(crate) fn query(name: &str) -> Query {
     Query::new(name, RecordType::A).id(0)
 }
 
 /// Encodes a query with its two-byte length prefix.
-pub(super) fn framed(query: &Query) -> anyhow::Result<Vec<u8>> {
+pub(crate) fn framed(query: &Query) -> anyhow::Result<Vec<u8>> {
     let message = query.encode()?;
     Ok([&u16::try_from(message.len())?.to_be_bytes()[..], &message].concat())
 }
 
 /// Reads one length-prefixed DNS message.
-pub(super) fn receive(stream: &mut impl Read) -> anyhow::Result<Message> {
+pub(crate) fn receive(stream: &mut impl Read) -> anyhow::Result<Message> {
     let mut length = [0; 2];
     stream.read_exact(&mut length)?;
     let mut message = vec![0; u16::from_be_bytes(length).into()];

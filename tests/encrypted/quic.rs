@@ -140,7 +140,7 @@ pub(super) async fn connect(fixture: &EncryptedFixture, port: u16) -> anyhow::Re
 }
 
 /// Sends `octets` on a new stream and reads the response to its end.
-pub(super) async fn exchange(connection: &Connection, octets: &[u8]) -> anyhow::Result<Vec<u8>> {
+pub(crate) async fn exchange(connection: &Connection, octets: &[u8]) -> anyhow::Result<Vec<u8>> {
     let (mut send, mut back) = connection.open_bi().await?;
     send.write_all(octets).await?;
     send.finish()?;

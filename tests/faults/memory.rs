@@ -1,6 +1,7 @@
 //! Gives a server large inputs under the memory limit of the shipped containers. An input must work or be
 //! refused, and DNS must keep answering. `docker::image::blocklist` does so for downloaded block lists.
 
+mod connections;
 mod estimates;
 mod fixture;
 mod growth;

@@ -3,14 +3,17 @@
 //! The numbers of items are just below powers of two. The unused half of a vector that has doubled counts as
 //! allocated, but takes no memory.
 
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
+use portolan_inspection::containers::list_memory;
+use portolan_testkit::http;
+use serde_json::Value;
 
 use super::fixture::{LimitedServer, Outcome};
 use super::inputs::{self, Input};
 use crate::soak::heap::{HeapReading, counting_server};
 
 /// A limit that refuses nothing here. Some estimates are made only under a limit.
-const AMPLE_LIMIT: usize = 4 << 30;
+pub(super) const AMPLE_LIMIT: usize = 4 << 30;
 
 /// Gives a server an input, and returns its heap once it is idle. An input that `is_stored` is measured
 /// when the server reads it again after a restart.
@@ -42,13 +45,43 @@ fn compare(
         let heap = measure(&make(count)?, is_stored)?;
         let real = heap.peak.saturating_sub(least.peak) / u64::from(count);
         let estimated = heap.estimated.saturating_sub(least.estimated) / u64::from(count);
-        let figures =
-            format!("each of {count} items takes {real} bytes, and is estimated at {estimated}");
-        println!(
-            "{figures}; {} remain",
-            heap.live.saturating_sub(least.live) / u64::from(count)
+        let remaining = heap.live.saturating_sub(least.live) / u64::from(count);
+        println!("{remaining} bytes remain for each item");
+        ensure_close(count.into(), real, estimated)?;
+    }
+    Ok(())
+}
+
+/// Fails unless the estimate for each of `count` items is between its `real` size and twice that.
+pub(super) fn ensure_close(count: u64, real: u64, estimated: u64) -> anyhow::Result<()> {
+    let figures =
+        format!("each of {count} items takes {real} bytes, and is estimated at {estimated}");
+    println!("{figures}");
+    ensure!((real..=2 * real).contains(&estimated), "{figures}");
+    Ok(())
+}
+
+#[test]
+#[ignore = "needs cgroups, cpu-time"]
+fn the_estimate_of_the_list_of_containers_is_close() -> anyhow::Result<()> {
+    for count in [1_000, 4_000] {
+        let mut site = LimitedServer::launch(counting_server()?, AMPLE_LIMIT, "", &[])?;
+        let input = inputs::containers(count)?;
+        ensure!(site.load(&input)? == Outcome::Served);
+        let port = site.server.ports.health;
+        let before = HeapReading::take(&site.server.process)?;
+        ensure!(http::get(port, "/api/v1/containers")?.0 == 200);
+        let peak = HeapReading::take(&site.server.process)?.peak;
+        ensure!(
+            peak > before.peak,
+            "the start has hidden the peak of the list"
         );
-        ensure!((real..=2 * real).contains(&estimated), "{figures}");
+
+        let records: Value = serde_json::from_str(&http::get(port, "/api/v1/records?limit=1")?.1)?;
+        let rows = records["total"].as_u64().context("no total")?;
+        let estimated = list_memory(count.try_into()?, rows.try_into()?) as u64;
+        let count = u64::from(count);
+        ensure_close(count, (peak - before.live) / count, estimated / count)?;
     }
     Ok(())
 }

@@ -56,16 +56,30 @@ pub(crate) struct ConnectionQuota {
 impl ConnectionQuota {
     /// Returns the estimated memory of the connection if it is encrypted, and otherwise zero.
     fn encrypted_octets(self) -> usize {
-        match self.listener.transport() {
-            _ if !self.is_encrypted => 0,
-            Transport::Quic => QUIC_OCTETS,
+        if self.is_encrypted {
+            self.listener.transport().encrypted_connection_octets()
+        } else {
+            0
+        }
+    }
+}
+
+impl Transport {
+    /// Returns the estimated memory of an idle connection over this transport, with its encryption.
+    pub fn encrypted_connection_octets(self) -> usize {
+        match self {
+            Self::Quic => QUIC_OCTETS,
+            Self::Https => HTTPS_OCTETS,
             _ => TLS_OCTETS,
         }
     }
 }
 
-/// The estimated memory of an idle connection over TLS or HTTPS.
-const TLS_OCTETS: usize = 32 << 10;
+/// The estimated memory of an idle connection over TLS.
+const TLS_OCTETS: usize = 20 << 10;
+
+/// The estimated memory of an idle connection over HTTPS.
+const HTTPS_OCTETS: usize = 56 << 10;
 
 /// The estimated memory of an idle connection over QUIC.
 const QUIC_OCTETS: usize = 72 << 10;
