@@ -10,17 +10,19 @@ pub(crate) mod connections;
 mod dial;
 mod https;
 mod large_responses;
+pub(crate) mod started;
 pub(crate) mod tcp;
 
 use std::time::Duration;
 
-use portolan_proto::Rcode;
+use portolan_proto::{Message, Rcode};
 use tokio::time::Instant;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
 
 use crate::Question;
 use crate::metrics::UpstreamMetrics;
+use crate::shared_task::SharedTask;
 use crate::upstream::error::ExchangeError;
 use crate::upstream::exchange::{ExchangeDeadline, ExchangeResponse, UpstreamEndpoints};
 use crate::upstream::round_trip::RttEstimate;
@@ -29,6 +31,7 @@ use crate::upstream::stream::connection::DIAL_TIMEOUT;
 use crate::upstream::stream::connections::ConnectionPool;
 use crate::upstream::stream::dial::{TlsHandshaker, UpstreamDialer};
 use crate::upstream::stream::https::HttpsTransport;
+use crate::upstream::stream::started::{SentStreamQuery, StartedStreamExchange};
 use crate::upstream::stream::tcp::TcpTransport;
 use crate::upstream::target::{TlsPeer, UpstreamEncryption, UpstreamTarget};
 
@@ -49,7 +52,7 @@ enum StreamProtocol {
     Https(HttpsTransport),
 }
 
-/// A spawner of connection tasks that end with their transport. It is also hyper's executor.
+/// A spawner of connection tasks that end with their transport.
 #[derive(Clone, Debug)]
 pub(crate) struct TaskSpawner {
     tracker: TaskTracker,
@@ -57,9 +60,10 @@ pub(crate) struct TaskSpawner {
 }
 
 impl TaskSpawner {
-    fn run(&self, work: impl Future<Output: Send> + Send + 'static) {
+    fn run(&self, work: impl Future<Output = ()> + Send + 'static) {
+        let task = SharedTask::new(work);
         self.tracker
-            .spawn(self.token.clone().run_until_cancelled_owned(work));
+            .spawn(self.token.clone().run_until_cancelled_owned(task));
     }
 }
 
@@ -108,21 +112,57 @@ impl StreamTransport {
         }
     }
 
-    /// Sends a query and waits for its response until `deadline`. `round_trip` determines when
-    /// the query is repeated on another connection.
+    /// Queues a query on a connection, unless that has just closed.
+    pub(super) fn start(
+        &self,
+        question: &Question,
+        edns: bool,
+        now: Instant,
+    ) -> Option<StartedStreamExchange> {
+        let query = match &self.protocol {
+            StreamProtocol::Tcp(stream) => {
+                SentStreamQuery::Tcp(stream.send(question, edns, now).ok()?)
+            }
+            StreamProtocol::Https(https) => SentStreamQuery::Https(https.send(question, edns, now)),
+        };
+        Some(StartedStreamExchange {
+            edns,
+            started: now,
+            query,
+        })
+    }
+
+    /// Ends an exchange with its parsed `answer`, and returns whether its connection was reused.
+    pub(super) fn complete(&self, exchange: StartedStreamExchange, answer: &mut Message) -> bool {
+        match (exchange.query, &self.protocol) {
+            (SentStreamQuery::Tcp(sent), StreamProtocol::Tcp(stream)) => {
+                stream.complete(sent.chosen, answer)
+            }
+            (SentStreamQuery::Https(sent), _) => sent.complete(answer),
+            (SentStreamQuery::Tcp(_), StreamProtocol::Https(_)) => false,
+        }
+    }
+
+    /// Sends a query, or continues a `resumed` one, and waits for its response until `deadline`. `round_trip`
+    /// determines when the query is repeated on another connection.
     pub(super) async fn exchange(
         &self,
         question: &Question,
         edns: bool,
+        resumed: Option<Box<StartedStreamExchange>>,
         round_trip: Option<RttEstimate>,
         deadline: ExchangeDeadline,
     ) -> Result<ExchangeResponse, ExchangeError> {
         match &self.protocol {
             StreamProtocol::Tcp(stream) => {
-                stream.exchange(question, edns, round_trip, deadline).await
+                let resumed = resumed.and_then(|exchange| exchange.query.into_tcp());
+                stream
+                    .exchange(question, edns, resumed, round_trip, deadline)
+                    .await
             }
             StreamProtocol::Https(https) => {
-                Box::pin(https.exchange(question, edns, round_trip, deadline)).await
+                let resumed = resumed.and_then(|exchange| exchange.query.into_https());
+                Box::pin(https.exchange(question, edns, resumed, round_trip, deadline)).await
             }
         }
     }

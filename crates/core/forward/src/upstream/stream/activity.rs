@@ -15,7 +15,7 @@ use crate::upstream::round_trip::RttEstimate;
 
 /// The minimum silence after which a connection is replaced. With less, many of a resolver's cache
 /// misses would cost a handshake.
-const MIN_SILENCE: Duration = Duration::from_millis(125);
+pub(super) const MIN_SILENCE: Duration = Duration::from_millis(125);
 
 /// The time without a response after which a connection gets no new queries, even if it has never
 /// responded.
@@ -187,14 +187,14 @@ impl ConnectionActivity {
             .is_some_and(|last| last + timeout <= now)
     }
 
-    /// Runs `exchange` until `deadline`, which is postponed by the wait for the handshake. A future that
-    /// is passed by value would be stored twice for each waiting query.
+    /// Runs an `exchange` that has `started` until `deadline`, which is postponed by the wait for the
+    /// handshake. A future that is passed by value would be stored twice for each waiting query.
     pub(super) async fn run_until<T>(
         &self,
+        started: Instant,
         deadline: ExchangeDeadline,
         exchange: Pin<&mut impl Future<Output = Result<T, ExchangeStepError>>>,
     ) -> Result<T, ExchangeStepError> {
-        let started = Instant::now();
         let expiry = async {
             let Ok(opened) = timeout_at(deadline.latest, self.opened.wait()).await else {
                 return;
@@ -214,10 +214,9 @@ impl ConnectionActivity {
         Err(ExchangeStepError::new(step, ExchangeErrorKind::Timeout))
     }
 
-    /// Completes once a further `timeout` has passed without a response. It never does so on a
+    /// Completes once `timeout` has passed without a response, after `started`. It never does so on a
     /// connection that has yet to respond, because another new one would do no better.
-    pub(super) async fn wait_for_silence(&self, timeout: Duration) {
-        let started = Instant::now();
+    pub(super) async fn wait_for_silence(&self, started: Instant, timeout: Duration) {
         loop {
             let Some(last) = self.traffic.lock().last_response else {
                 return pending().await;

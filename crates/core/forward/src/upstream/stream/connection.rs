@@ -11,8 +11,12 @@
 //! ([`crate::upstream::stream::large_responses`]).
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::future::poll_fn;
 use std::net::SocketAddr;
+use std::pin::Pin;
 use std::sync::Arc;
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use std::{io, mem};
 
@@ -56,6 +60,10 @@ pub(crate) struct PipelinedQuery {
     /// Removes the query from the connection when dropped.
     guard: ResponseWaiterGuard,
     response: oneshot::Receiver<PipelinedQueryResult>,
+    /// The result, from its arrival until it is taken.
+    arrived: Option<PipelinedQueryResult>,
+    /// The time at which the query was queued.
+    pub(super) sent: Instant,
     /// Whether other queries were already pending on the connection.
     pub(crate) is_behind: bool,
 }
@@ -115,6 +123,8 @@ enum ConnectionPhase {
 struct ResponseWaiterGuard {
     state: Arc<Mutex<ConnectionState>>,
     id: u16,
+    /// The query's sequence number. After the response, another query may have its id.
+    number: u64,
 }
 
 /// A snapshot of a connection's state, used to choose a connection for a query.
@@ -254,8 +264,11 @@ impl PipelinedConnection {
             guard: ResponseWaiterGuard {
                 state: Arc::clone(&self.state),
                 id,
+                number: state.sent,
             },
             response,
+            arrived: None,
+            sent: now,
             is_behind,
         })
     }
@@ -264,18 +277,26 @@ impl PipelinedConnection {
 impl PipelinedQuery {
     /// Waits for the response with this query's id. Cancel safe.
     pub(crate) async fn answer(&mut self) -> Result<(u16, Vec<u8>), ExchangeStepError> {
-        match (&mut self.response).await {
-            Ok(result) => result.map(|RawMessage { octets, memory }| {
-                // From here on the message is processed without waiting, so the reservation can be
-                // released.
-                drop(memory);
-                (self.guard.id, octets)
-            }),
-            Err(_) => Err(ExchangeStepError::new(
-                UpstreamExchangeStep::Read,
-                ExchangeErrorKind::Closed,
-            )),
+        poll_fn(|context| self.poll_arrival(context)).await;
+        let RawMessage { octets, memory } = self.arrived.take().unwrap_or_else(closed)?;
+        // From here on the message is processed without waiting, so the reservation can be released.
+        drop(memory);
+        Ok((self.guard.id, octets))
+    }
+
+    /// Waits for the response or an error, and keeps it for [`Self::answer`].
+    pub(super) fn poll_arrival(&mut self, context: &mut Context<'_>) -> Poll<()> {
+        if self.arrived.is_none() {
+            let received = ready!(Pin::new(&mut self.response).poll(context));
+            self.arrived = Some(received.unwrap_or_else(|_| closed()));
         }
+        Poll::Ready(())
+    }
+
+    /// Returns the query's id and the response, if that has arrived.
+    pub(super) fn response(&self) -> Option<(u16, &[u8])> {
+        let message = self.arrived.as_ref()?.as_ref().ok()?;
+        Some((self.guard.id, &message.octets))
     }
 
     /// Returns whether the query has been pending for at least `stall_timeout` behind an earlier
@@ -335,8 +356,19 @@ impl ConnectionState {
 
 impl Drop for ResponseWaiterGuard {
     fn drop(&mut self) {
-        self.state.lock().waiting.remove(&self.id);
+        if let Entry::Occupied(waiter) = self.state.lock().waiting.entry(self.id)
+            && waiter.get().number == self.number
+        {
+            waiter.remove();
+        }
     }
+}
+
+fn closed() -> PipelinedQueryResult {
+    Err(ExchangeStepError::new(
+        UpstreamExchangeStep::Read,
+        ExchangeErrorKind::Closed,
+    ))
 }
 
 /// Establishes the connection and transfers messages until it is closed.

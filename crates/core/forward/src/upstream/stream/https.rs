@@ -7,21 +7,20 @@
 
 mod message;
 
-use std::error::Error;
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
-use http_body_util::Full;
-use hyper::client::conn::http2;
-use hyper::rt::Executor;
-use hyper::{Method, Request, header};
-use hyper_util::rt::TokioIo;
+use futures_util::FutureExt as _;
+use futures_util::future::{BoxFuture, MaybeDone, maybe_done};
+use h2::client::SendRequest;
+use hyper::Request;
 use parking_lot::Mutex;
-use portolan_proto::Rcode;
+use portolan_proto::{Message, Rcode};
 use tokio::sync::watch;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 use tokio_rustls::rustls::pki_types::ServerName;
 
 use super::TaskSpawner;
@@ -35,7 +34,7 @@ use crate::upstream::stream::activity::{ConnectionActivity, ConnectionLimits};
 use crate::upstream::stream::connection::DIAL_TIMEOUT;
 use crate::upstream::stream::dial::{UpstreamDialer, with_timeout};
 use crate::upstream::stream::https::message::{
-    MEDIA_TYPE, age, base64url, check, http_error, read_body, uri,
+    DohEndpoint, ResponseBody, age, check, http_error, read_body,
 };
 use crate::upstream::stream::large_responses::{LARGE_RESPONSES, ResponseMemoryBudget};
 use crate::upstream::stream::tcp::{parse_response, read_rcode};
@@ -50,6 +49,15 @@ const MAX_DECLINED: u32 = 4;
 const STREAM_WINDOW: u32 = 16 << 10;
 const CONNECTION_WINDOW: u32 = 4 << 20;
 
+/// The number of requests that are sent before the upstream has stated its limit (RFC 9113 §6.5.2).
+const INITIAL_MAX_STREAMS: usize = 100;
+
+/// Maximum size of the header fields of a response, in octets.
+const MAX_HEADER_OCTETS: u32 = 16 << 10;
+
+/// The time for which a connection that is no longer needed may take to send GOAWAY.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
+
 /// The id of every message, so that identical queries are identical requests (RFC 8484 §4.1).
 /// HTTP/2 streams match responses to queries.
 const ID: u16 = 0;
@@ -58,10 +66,7 @@ const ID: u16 = 0;
 #[derive(Debug)]
 pub(crate) struct HttpsTransport {
     dialer: UpstreamDialer,
-    /// Whether queries are sent by GET or POST.
-    method: DohMethod,
-    /// The URI that queries are sent to.
-    uri: String,
+    endpoint: DohEndpoint,
     limits: ConnectionLimits,
     /// The connection that new queries use, if there is one.
     current: Mutex<Option<HttpConnection>>,
@@ -84,7 +89,7 @@ enum HttpConnectionPhase {
     /// The connection is being established.
     Dialing,
     /// The connection accepts requests.
-    Open(http2::SendRequest<Full<Bytes>>),
+    Open(SendRequest<Bytes>),
     /// The connection was closed with this error.
     Closed(ExchangeStepError),
 }
@@ -97,6 +102,15 @@ struct DohResponse {
     age: u32,
 }
 
+/// A query on a connection. It is sent when it is first polled.
+pub(super) struct SentHttpsQuery {
+    connection: HttpConnection,
+    /// Whether the connection was already established.
+    reused: bool,
+    at: Instant,
+    response: MaybeDone<BoxFuture<'static, Result<DohResponse, ExchangeStepError>>>,
+}
+
 impl HttpsTransport {
     pub(crate) fn new(
         dialer: UpstreamDialer,
@@ -107,9 +121,8 @@ impl HttpsTransport {
         spawner: TaskSpawner,
     ) -> Self {
         Self {
-            uri: uri(server_name, dialer.link.peer.port(), path),
+            endpoint: DohEndpoint::new(server_name, dialer.link.peer.port(), path, method),
             dialer,
-            method,
             limits,
             current: Mutex::default(),
             spawner,
@@ -117,27 +130,42 @@ impl HttpsTransport {
         }
     }
 
-    /// Sends a query and waits for its response until `deadline`.
-    pub(crate) async fn exchange(
+    /// Chooses a connection for a query.
+    pub(super) fn send(&self, question: &Question, edns: bool, now: Instant) -> SentHttpsQuery {
+        let (connection, reused) = self.choose(now);
+        SentHttpsQuery {
+            response: maybe_done(self.query(&connection, question, edns)),
+            connection,
+            reused,
+            at: now,
+        }
+    }
+
+    /// Sends a query, or continues a `resumed` one, and waits for its response until `deadline`.
+    pub(super) async fn exchange(
         &self,
         question: &Question,
         edns: bool,
+        mut resumed: Option<SentHttpsQuery>,
         round_trip: Option<RttEstimate>,
         deadline: ExchangeDeadline,
     ) -> Result<ExchangeResponse, ExchangeError> {
         let mut is_repeated = false;
         let mut declined = 0;
         loop {
-            let (connection, reused) = self.choose(Instant::now());
-            let pending = pin!(self.query_or_replace(&connection, question, edns, round_trip));
+            let sent = resumed
+                .take()
+                .unwrap_or_else(|| self.send(question, edns, Instant::now()));
+            let connection = sent.connection.clone();
+            let SentHttpsQuery { reused, at, .. } = sent;
+            let pending = pin!(self.await_or_replace(sent, question, edns, round_trip));
             let result = connection
                 .activity
-                .run_until(deadline, pending)
+                .run_until(at, deadline, pending)
                 .await
                 .and_then(|DohResponse { octets, age }| {
                     let mut message = parse_response(octets, question, ID, edns)?;
-                    // RFC 8484 §5.1: subtract the time spent in HTTP caches.
-                    message.map_ttls(|ttl| ttl.saturating_sub(age));
+                    subtract_age(&mut message, age);
                     Ok(message)
                 });
             match result {
@@ -168,7 +196,10 @@ impl HttpsTransport {
     ) -> Result<Rcode, ExchangeError> {
         let connection = self.open(step_timeout);
         let pending = pin!(self.query(&connection, question, false));
-        let result = connection.activity.run_until(deadline, pending).await;
+        let result = connection
+            .activity
+            .run_until(Instant::now(), deadline, pending)
+            .await;
         let rcode = result
             .and_then(|response| read_rcode(&response.octets, ID))
             .map_err(|error| self.exchange_error(error))?;
@@ -176,26 +207,34 @@ impl HttpsTransport {
         Ok(rcode)
     }
 
-    /// Sends a query on `connection`, and also on a new one if it goes silent.
-    async fn query_or_replace(
+    /// Waits for the response to a query, and repeats it on a new connection if its own goes silent.
+    async fn await_or_replace(
         &self,
-        connection: &HttpConnection,
+        sent: SentHttpsQuery,
         question: &Question,
         edns: bool,
         round_trip: Option<RttEstimate>,
     ) -> Result<DohResponse, ExchangeStepError> {
+        let connection = &sent.connection;
+        let first = async {
+            match sent.response {
+                MaybeDone::Future(response) => response.await,
+                MaybeDone::Done(result) => result,
+                MaybeDone::Gone => Err(not_sent()),
+            }
+        };
         let mut is_retired = false;
         let repeated = async {
             let silence = connection.activity.silence_timeout(round_trip);
-            connection.activity.wait_for_silence(silence).await;
+            connection.activity.wait_for_silence(sent.at, silence).await;
             self.retire(connection);
             is_retired = true;
             let (other, _) = self.choose(Instant::now());
-            Box::pin(self.query(&other, question, edns)).await
+            self.query(&other, question, edns).await
         };
         let response = tokio::select! {
             biased;
-            result = self.query(connection, question, edns) => result?,
+            result = first => result?,
             Ok(response) = repeated => return Ok(response),
         };
         // The connection has answered after all, so it is put back into use.
@@ -233,55 +272,26 @@ impl HttpsTransport {
         self.spawner.run(drive(
             self.dialer.clone(),
             step_timeout,
-            self.spawner.clone(),
             sender,
             Arc::clone(&activity),
         ));
         HttpConnection { phase, activity }
     }
 
-    /// Sends a query on `connection` and waits for its response.
-    async fn query(
+    /// Returns a future that sends a query on `connection` and waits for its response.
+    fn query(
         &self,
         connection: &HttpConnection,
         question: &Question,
         edns: bool,
-    ) -> Result<DohResponse, ExchangeStepError> {
-        let _pending = connection.activity.on_query(Instant::now());
-        let mut sender = connection.opened().await?;
-        let request = self.request(question, edns)?;
-        let sent = Instant::now();
-        let response = sender.send_request(request).await.map_err(request_error)?;
-        connection.activity.on_response(Some(sent), Instant::now());
-        check(&response)?;
-        let age = age(response.headers());
-        let octets = read_body(response.into_body(), self.memory).await?;
-        connection.activity.on_response(Some(sent), Instant::now());
-        Ok(DohResponse { octets, age })
-    }
-
-    /// Builds the HTTP request for a query.
-    fn request(
-        &self,
-        question: &Question,
-        edns: bool,
-    ) -> Result<Request<Full<Bytes>>, ExchangeStepError> {
+    ) -> BoxFuture<'static, Result<DohResponse, ExchangeStepError>> {
         let mut query = Vec::with_capacity(512);
         let edns = edns.then_some(UDP_PAYLOAD);
         question.write_query(&mut query, ID, edns, UpstreamProtocol::Https);
-        let request = Request::builder().header(header::ACCEPT, MEDIA_TYPE);
-        let request = match self.method {
-            DohMethod::Post => request
-                .method(Method::POST)
-                .uri(&self.uri)
-                .header(header::CONTENT_TYPE, MEDIA_TYPE)
-                .body(Full::from(query)),
-            DohMethod::Get => request
-                .method(Method::GET)
-                .uri(format!("{}?dns={}", self.uri, base64url(&query)))
-                .body(Full::default()),
-        };
-        request.map_err(|error| http_error(error.to_string()))
+        let request = self.endpoint.request(query);
+        let connection = connection.clone();
+        let memory = self.memory;
+        Box::pin(async move { connection.exchange(request?, memory).await })
     }
 
     /// Adds this transport's name and address to an error.
@@ -296,19 +306,66 @@ impl HttpsTransport {
     }
 }
 
+impl SentHttpsQuery {
+    /// Waits for the response or an error, and keeps it.
+    pub(super) fn poll_arrival(&mut self, context: &mut Context<'_>) -> Poll<()> {
+        self.response.poll_unpin(context)
+    }
+
+    /// Returns the query's id and the response, if that has arrived.
+    pub(super) fn response(&mut self) -> Option<(u16, &[u8])> {
+        Some((ID, &self.arrived()?.octets))
+    }
+
+    /// Ends the query with its parsed `answer`, and returns whether the connection was reused.
+    pub(super) fn complete(mut self, answer: &mut Message) -> bool {
+        if let Some(response) = self.arrived() {
+            subtract_age(answer, response.age);
+        }
+        self.reused
+    }
+
+    fn arrived(&mut self) -> Option<&DohResponse> {
+        Pin::new(&mut self.response).output_mut()?.as_ref().ok()
+    }
+}
+
 impl HttpConnection {
     /// Returns whether the connection can accept another query.
     fn is_usable(&self, now: Instant) -> bool {
-        let closed = match &*self.phase.borrow() {
-            HttpConnectionPhase::Dialing => false,
-            HttpConnectionPhase::Open(sender) => sender.is_closed(),
-            HttpConnectionPhase::Closed(_) => true,
-        };
-        !closed && self.activity.is_usable(now)
+        let is_closed = matches!(*self.phase.borrow(), HttpConnectionPhase::Closed(_));
+        !is_closed && self.activity.is_usable(now)
+    }
+
+    /// Sends a request, and reads its response.
+    async fn exchange(
+        &self,
+        request: Request<Bytes>,
+        memory: &'static ResponseMemoryBudget,
+    ) -> Result<DohResponse, ExchangeStepError> {
+        let _pending = self.activity.on_query(Instant::now());
+        let mut sender = self.opened().await?;
+        let sent = Instant::now();
+        let (head, body) = request.into_parts();
+        let (response, mut stream) = sender
+            .send_request(Request::from_parts(head, ()), body.is_empty())
+            .map_err(|_| not_sent())?;
+        if !body.is_empty() {
+            // This fails only on a stream that has been reset, whose response has the reason.
+            stream.send_data(body, true).ok();
+        }
+
+        let response = response.await.map_err(|error| request_error(&error))?;
+        self.activity.on_response(Some(sent), Instant::now());
+        check(&response)?;
+        let age = age(response.headers());
+        let octets = read_body(ResponseBody::of(response), memory).await?;
+        self.activity.on_response(Some(sent), Instant::now());
+        Ok(DohResponse { octets, age })
     }
 
     /// Waits until the connection accepts requests.
-    async fn opened(&self) -> Result<http2::SendRequest<Full<Bytes>>, ExchangeStepError> {
+    async fn opened(&self) -> Result<SendRequest<Bytes>, ExchangeStepError> {
         let mut phase = self.phase.clone();
         let phase = phase
             .wait_for(|phase| !matches!(phase, HttpConnectionPhase::Dialing))
@@ -328,71 +385,70 @@ impl HttpConnection {
     }
 }
 
-impl<F> Executor<F> for TaskSpawner
-where
-    F: Future + Send + 'static,
-    F::Output: Send,
-{
-    fn execute(&self, work: F) {
-        self.run(work);
-    }
-}
-
 /// Establishes a connection and drives it until it ends, expires, or its last handle is dropped.
 async fn drive(
     dialer: UpstreamDialer,
     step_timeout: Duration,
-    spawner: TaskSpawner,
     phase: watch::Sender<HttpConnectionPhase>,
     activity: Arc<ConnectionActivity>,
 ) {
     let connecting = async {
         let stream = dialer.dial_http(step_timeout).await?;
-        http2::Builder::new(spawner)
-            .initial_stream_window_size(STREAM_WINDOW)
+        h2::client::Builder::new()
+            .initial_window_size(STREAM_WINDOW)
             .initial_connection_window_size(CONNECTION_WINDOW)
-            .handshake(TokioIo::new(stream))
+            .initial_max_send_streams(INITIAL_MAX_STREAMS)
+            .max_header_list_size(MAX_HEADER_OCTETS)
+            .enable_push(false)
+            .handshake(stream)
             .await
             .map_err(|error| {
-                ExchangeStepError::new(
-                    UpstreamExchangeStep::Dial,
-                    ExchangeErrorKind::Http(error_chain(&error).into()),
-                )
+                let cause = ExchangeErrorKind::Http(error.to_string().into());
+                ExchangeStepError::new(UpstreamExchangeStep::Dial, cause)
             })
     };
-    let error = match with_timeout(DIAL_TIMEOUT, connecting).await {
-        Ok(Ok((sender, connection))) => {
-            activity.on_open(Instant::now());
-            phase.send_replace(HttpConnectionPhase::Open(sender));
-            // A query that gets this error has not been sent.
-            let declined =
-                || ExchangeStepError::new(UpstreamExchangeStep::Read, ExchangeErrorKind::Declined);
-            tokio::select! {
-                result = connection => match result {
-                    Ok(()) => declined(),
-                    Err(error) => http_error(error_chain(&error)),
-                },
-                () = activity.wait_until_expired() => declined(),
-                () = phase.closed() => return,
-            }
+    let (sender, mut connection) = match with_timeout(DIAL_TIMEOUT, connecting).await {
+        Ok(Ok(established)) => established,
+        Ok(Err(error)) | Err(error) => {
+            phase.send_replace(HttpConnectionPhase::Closed(error));
+            return;
         }
-        Ok(Err(error)) | Err(error) => error,
     };
-    phase.send_replace(HttpConnectionPhase::Closed(error));
+
+    activity.on_open(Instant::now());
+    phase.send_replace(HttpConnectionPhase::Open(sender));
+    tokio::select! {
+        result = &mut connection => {
+            let error = result.map_or_else(|error| http_error(error.to_string()), |()| not_sent());
+            phase.send_replace(HttpConnectionPhase::Closed(error));
+            return;
+        }
+        () = activity.wait_until_expired() => {}
+        () = phase.closed() => {}
+    }
+    // This drops the sender, without which the connection shuts down in order.
+    phase.send_replace(HttpConnectionPhase::Closed(not_sent()));
+    timeout(CLOSE_TIMEOUT, connection).await.ok();
+}
+
+/// Subtracts the time that a response has spent in HTTP caches from its TTLs (RFC 8484 §5.1).
+fn subtract_age(message: &mut Message, age: u32) {
+    if age > 0 {
+        message.map_ttls(|ttl| ttl.saturating_sub(age));
+    }
+}
+
+/// Returns the error of a request that the upstream has not processed, so that it can be repeated.
+fn not_sent() -> ExchangeStepError {
+    ExchangeStepError::new(UpstreamExchangeStep::Write, ExchangeErrorKind::Declined)
 }
 
 /// Classifies the error of a request that got no response.
-fn request_error(error: hyper::Error) -> ExchangeStepError {
-    let cause = error
-        .source()
-        .and_then(|source| source.downcast_ref::<h2::Error>());
-    // A request that is canceled, or meets a closing connection, has not been sent.
-    if cause.is_some_and(is_declined) || error.is_canceled() || error.is_closed() {
-        ExchangeStepError::new(UpstreamExchangeStep::Write, ExchangeErrorKind::Declined)
-    } else if error.is_incomplete_message() {
-        ExchangeStepError::new(UpstreamExchangeStep::Write, ExchangeErrorKind::Closed)
+fn request_error(error: &h2::Error) -> ExchangeStepError {
+    if is_declined(error) {
+        not_sent()
     } else {
-        http_error(error_chain(&error))
+        http_error(error.to_string())
     }
 }
 
@@ -402,16 +458,4 @@ fn is_declined(error: &h2::Error) -> bool {
     let is_orderly = error.is_go_away() && error.reason() == Some(h2::Reason::NO_ERROR);
     let is_refused = error.is_reset() && error.reason() == Some(h2::Reason::REFUSED_STREAM);
     error.is_remote() && (is_orderly || is_refused)
-}
-
-/// Formats an error with its chain of causes.
-fn error_chain(error: &dyn Error) -> String {
-    let mut text = error.to_string();
-    let mut source = error.source();
-    while let Some(cause) = source {
-        text.push_str(": ");
-        text.push_str(&cause.to_string());
-        source = cause.source();
-    }
-    text
 }

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_proto::{Message, Rcode};
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, timeout_at};
 
 use super::TaskSpawner;
 use crate::Question;
@@ -22,7 +22,7 @@ use crate::upstream::error::{
 use crate::upstream::exchange::{ExchangeDeadline, ExchangeResponse, UDP_PAYLOAD};
 use crate::upstream::hedge_delay::HedgeDelay;
 use crate::upstream::round_trip::RttEstimate;
-use crate::upstream::stream::connection::{DIAL_TIMEOUT, PipelinedConnection};
+use crate::upstream::stream::connection::{DIAL_TIMEOUT, PipelinedConnection, PipelinedQuery};
 use crate::upstream::stream::connections::{ChosenConnection, ConnectionPool};
 use crate::upstream::stream::dial::UpstreamDialer;
 
@@ -37,73 +37,110 @@ pub(crate) struct TcpTransport {
     pub(super) spawner: TaskSpawner,
 }
 
+/// A query that is queued on a connection.
+pub(super) struct SentTcpQuery {
+    pub(super) chosen: ChosenConnection,
+    pub(super) query: PipelinedQuery,
+}
+
 impl TcpTransport {
-    /// Sends a query and waits for its response until `deadline`.
-    pub(crate) async fn exchange(
+    /// Chooses a connection, and queues a query on it.
+    pub(super) fn send(
         &self,
         question: &Question,
         edns: bool,
+        now: Instant,
+    ) -> Result<SentTcpQuery, (ChosenConnection, ExchangeStepError)> {
+        let chosen = self.connections.choose(now, || self.open(DIAL_TIMEOUT));
+        match chosen
+            .connection
+            .send(|id| self.encode_frame(question, id, edns))
+        {
+            Ok(query) => Ok(SentTcpQuery { chosen, query }),
+            Err(error) => Err((chosen, error)),
+        }
+    }
+
+    /// Records that a connection has delivered `response`, and returns whether it was reused.
+    pub(super) fn complete(&self, chosen: ChosenConnection, response: &Message) -> bool {
+        let ChosenConnection { connection, reused } = chosen;
+        connection.activity.keep_alive(response.tcp_keepalive());
+        if connection.responses() > 1 {
+            self.connections.record_reuse();
+        }
+        self.connections.add(connection);
+        self.connections.drop_surplus(Instant::now());
+        reused
+    }
+
+    /// Sends a query, or continues a `resumed` one, and waits for its response until `deadline`.
+    pub(super) async fn exchange(
+        &self,
+        question: &Question,
+        edns: bool,
+        mut resumed: Option<SentTcpQuery>,
         round_trip: Option<RttEstimate>,
         deadline: ExchangeDeadline,
     ) -> Result<ExchangeResponse, ExchangeError> {
         let mut lost = 0;
         loop {
-            let mut chosen = self
-                .connections
-                .choose(Instant::now(), || self.open(DIAL_TIMEOUT));
-            let frame = |id| self.encode_frame(question, id, edns);
-            let activity = Arc::clone(&chosen.connection.activity);
-            let result = activity
-                .run_until(
-                    deadline,
-                    pin!(self.query_or_replace(&mut chosen, frame, round_trip)),
-                )
-                .await
-                .and_then(|(id, octets)| parse_response(octets, question, id, edns));
+            let sent = resumed
+                .take()
+                .map_or_else(|| self.send(question, edns, Instant::now()), Ok);
+            let (chosen, result) = match sent {
+                Ok(SentTcpQuery { mut chosen, query }) => {
+                    let sent = query.sent;
+                    let frame = |id| self.encode_frame(question, id, edns);
+                    let activity = Arc::clone(&chosen.connection.activity);
+                    let result = activity
+                        .run_until(
+                            sent,
+                            deadline,
+                            pin!(self.await_or_replace(&mut chosen, query, frame, round_trip)),
+                        )
+                        .await;
+                    (chosen, result)
+                }
+                Err((chosen, error)) => (chosen, Err(error)),
+            };
 
-            let ChosenConnection { connection, reused } = chosen;
-            match result {
+            match result.and_then(|(id, octets)| parse_response(octets, question, id, edns)) {
                 Ok(message) => {
-                    connection.activity.keep_alive(message.tcp_keepalive());
-                    if connection.responses() > 1 {
-                        self.connections.record_reuse();
-                    }
-                    self.connections.add(connection);
-                    self.connections.drop_surplus(Instant::now());
+                    let reused = self.complete(chosen, &message);
                     return Ok(ExchangeResponse { message, reused });
                 }
-                Err(error)
-                    if lost < MAX_CONNECTIONS_LOST && may_retry(&error, &connection, reused) =>
-                {
-                    self.connections.record_lost_query(&connection);
+                Err(error) if lost < MAX_CONNECTIONS_LOST && may_retry(&error, &chosen) => {
+                    self.connections.record_lost_query(&chosen.connection);
                     lost += 1;
                 }
-                Err(error) => return Err(self.exchange_error(error, &connection)),
+                Err(error) => return Err(self.exchange_error(error, &chosen.connection)),
             }
         }
     }
 
-    /// Like [`Self::query_past_others`], but also replaces the connection if it goes silent.
-    async fn query_or_replace(
+    /// Like [`Self::await_past_others`], but also replaces the connection if it goes silent.
+    async fn await_or_replace(
         &self,
         chosen: &mut ChosenConnection,
+        pending: PipelinedQuery,
         frame: impl Fn(u16) -> Vec<u8>,
         round_trip: Option<RttEstimate>,
     ) -> Result<(u16, Vec<u8>), ExchangeStepError> {
+        let sent = pending.sent;
         let activity = Arc::clone(&chosen.connection.activity);
         let silence = activity.silence_timeout(round_trip);
         let repeated = async {
-            activity.wait_for_silence(silence).await;
+            activity.wait_for_silence(sent, silence).await;
             self.connections.remove_silent(silence, Instant::now());
             let other = self
                 .connections
                 .choose(Instant::now(), || self.open(DIAL_TIMEOUT));
             (other.connection.query(&frame).await, other)
         };
-        let stall_timeout = HedgeDelay::new(round_trip, 0, false).within_budget;
+        let stall_timeout = stall_timeout(round_trip);
         tokio::select! {
             biased;
-            result = self.query_past_others(chosen, &frame, stall_timeout) => result,
+            result = self.await_past_others(chosen, pending, &frame, stall_timeout) => result,
             (Ok(answer), other) = repeated => {
                 *chosen = other;
                 Ok(answer)
@@ -111,20 +148,22 @@ impl TcpTransport {
         }
     }
 
-    /// Sends a query on the `chosen` connection, and also on another one if it is held up. On
-    /// return, `chosen` is the connection that delivered the response.
-    async fn query_past_others(
+    /// Waits for the response to a query on the `chosen` connection, and repeats the query on
+    /// another one if it is held up. On return, `chosen` is the connection that delivered the response.
+    async fn await_past_others(
         &self,
         chosen: &mut ChosenConnection,
+        mut pending: PipelinedQuery,
         frame: impl Fn(u16) -> Vec<u8>,
         stall_timeout: Duration,
     ) -> Result<(u16, Vec<u8>), ExchangeStepError> {
-        let mut pending = chosen.connection.send(&frame)?;
+        let mut last_check = pending.sent;
         while pending.is_behind {
-            if let Ok(answer) = timeout(stall_timeout, pending.answer()).await {
+            if let Ok(answer) = timeout_at(last_check + stall_timeout, pending.answer()).await {
                 return answer;
             }
             let now = Instant::now();
+            last_check = now;
             if pending.is_held_up(stall_timeout, now)
                 && let Some(other) = self
                     .connections
@@ -158,7 +197,7 @@ impl TcpTransport {
         let pending = pin!(connection.query(|id| self.encode_frame(question, id, false)));
         let result = connection
             .activity
-            .run_until(deadline, pending)
+            .run_until(Instant::now(), deadline, pending)
             .await
             .and_then(|(id, octets)| read_rcode(&octets, id));
         match result {
@@ -214,10 +253,15 @@ impl TcpTransport {
     }
 }
 
-/// Returns whether a query that failed on `connection` may succeed on another one. A query that is
+/// Returns whether a query that failed on the `chosen` connection may succeed on another one. A query that is
 /// lost on a new connection is not retried, unless the upstream has responded on it.
-fn may_retry(error: &ExchangeStepError, connection: &PipelinedConnection, reused: bool) -> bool {
-    error.is_connection_lost() && (reused || connection.responses() > 0)
+fn may_retry(error: &ExchangeStepError, chosen: &ChosenConnection) -> bool {
+    error.is_connection_lost() && (chosen.reused || chosen.connection.responses() > 0)
+}
+
+/// Returns the time after which a query that is behind others counts as held up.
+pub(super) fn stall_timeout(round_trip: Option<RttEstimate>) -> Duration {
+    HedgeDelay::new(round_trip, 0, false).within_budget
 }
 
 /// Returns the code of the response to a probe.

@@ -2,27 +2,117 @@
 //! responses.
 
 use std::error::Error;
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
+use h2::RecvStream;
 use http_body_util::{BodyExt as _, Limited};
-use hyper::body::{Body, Incoming};
-use hyper::{HeaderMap, Response, StatusCode, header};
+use hyper::body::{Body, Frame, SizeHint};
+use hyper::header::HeaderValue;
+use hyper::{HeaderMap, Method, Request, Response, StatusCode, Uri, header};
 use tokio_rustls::rustls::pki_types::ServerName;
 
-use crate::DohPath;
 use crate::upstream::error::{ExchangeErrorKind, ExchangeStepError, UpstreamExchangeStep};
 use crate::upstream::stream::large_responses::ResponseMemoryBudget;
+use crate::{DohMethod, DohPath};
 
 /// Media type of DNS messages (RFC 8484 §6).
-pub(super) const MEDIA_TYPE: &str = "application/dns-message";
+const MEDIA_TYPE: &str = "application/dns-message";
 
 /// Maximum size of a response body, which is that of a DNS message.
 const MAX_MESSAGE: usize = 65_535;
 
+/// The URI that queries are sent to, and the method.
+#[derive(Debug)]
+pub(super) struct DohEndpoint {
+    method: DohMethod,
+    /// The URI, or the reason why it is invalid.
+    uri: Result<Uri, ExchangeStepError>,
+}
+
+/// The body of a response, which opens the flow control windows as it is read.
+pub(super) struct ResponseBody {
+    stream: RecvStream,
+    /// The announced length, which the stream enforces.
+    length: Option<u64>,
+}
+
+impl DohEndpoint {
+    pub(super) fn new(
+        server_name: &ServerName<'_>,
+        port: u16,
+        path: &DohPath,
+        method: DohMethod,
+    ) -> Self {
+        Self {
+            method,
+            uri: parse_uri(uri(server_name, port, path)),
+        }
+    }
+
+    /// Builds the HTTP request for a query.
+    pub(super) fn request(&self, query: Vec<u8>) -> Result<Request<Bytes>, ExchangeStepError> {
+        let uri = self.uri.clone()?;
+        let media_type = const { HeaderValue::from_static(MEDIA_TYPE) };
+        let request = Request::builder().header(header::ACCEPT, media_type.clone());
+        let request = match self.method {
+            DohMethod::Post => request
+                .method(Method::POST)
+                .uri(uri)
+                .header(header::CONTENT_TYPE, media_type)
+                .header(header::CONTENT_LENGTH, query.len())
+                .body(query.into()),
+            DohMethod::Get => request
+                .method(Method::GET)
+                .uri(parse_uri(format!("{uri}?dns={}", base64url(&query)))?)
+                .body(Bytes::new()),
+        };
+        request.map_err(|error| http_error(error.to_string()))
+    }
+}
+
+impl ResponseBody {
+    pub(super) fn of(response: Response<RecvStream>) -> Self {
+        let length = response
+            .headers()
+            .get(header::CONTENT_LENGTH)
+            .and_then(|value| value.to_str().ok()?.parse().ok());
+        Self {
+            stream: response.into_body(),
+            length,
+        }
+    }
+}
+
+impl Body for ResponseBody {
+    type Data = Bytes;
+    type Error = h2::Error;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, h2::Error>>> {
+        let Some(data) = ready!(self.stream.poll_data(context)?) else {
+            return Poll::Ready(None);
+        };
+        self.stream.flow_control().release_capacity(data.len())?;
+        Poll::Ready(Some(Ok(Frame::data(data))))
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.length.map(SizeHint::with_exact).unwrap_or_default()
+    }
+}
+
+fn parse_uri(text: String) -> Result<Uri, ExchangeStepError> {
+    Uri::try_from(text).map_err(|error| http_error(error.to_string()))
+}
+
 /// Builds the URI for queries to a server.
-pub(super) fn uri(server_name: &ServerName<'_>, port: u16, path: &DohPath) -> String {
+fn uri(server_name: &ServerName<'_>, port: u16, path: &DohPath) -> String {
     let path = path.as_str();
     let host = match server_name {
         ServerName::IpAddress(address) => match std::net::IpAddr::from(*address) {
@@ -60,7 +150,7 @@ where
 }
 
 /// Checks that an HTTP response has status 200 and the DNS media type.
-pub(super) fn check(response: &Response<Incoming>) -> Result<(), ExchangeStepError> {
+pub(super) fn check(response: &Response<RecvStream>) -> Result<(), ExchangeStepError> {
     if response.status() != StatusCode::OK {
         return Err(http_error(format!("status {}", response.status())));
     }
@@ -100,18 +190,15 @@ pub(super) fn http_error(reason: String) -> ExchangeStepError {
 }
 
 /// Encodes in URL-safe base64 without padding (RFC 4648 §5, RFC 8484 §6).
-pub(super) fn base64url(octets: &[u8]) -> String {
+fn base64url(octets: &[u8]) -> String {
     URL_SAFE_NO_PAD.encode(octets)
 }
 
 #[cfg(test)]
 mod tests {
-    use std::pin::Pin;
-    use std::task::{Context, Poll};
     use std::time::Duration;
 
     use http_body_util::Full;
-    use hyper::body::Frame;
     use tokio::time::timeout;
 
     use super::*;
