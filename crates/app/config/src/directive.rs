@@ -22,7 +22,7 @@ mod slot;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::OnceLock;
+use std::sync::{LazyLock, OnceLock};
 use std::time::Duration;
 
 use console::ConsoleSettings;
@@ -298,11 +298,11 @@ directives! {
 
 /// Returns the syntax description of the directive `name`, or `None` if it is not supported.
 pub(crate) fn form_of(name: &str) -> Option<&'static DirectiveSyntax> {
-    catalog()
-        .forms
-        .iter()
-        .find(|form| form.name() == name)
-        .copied()
+    static BY_NAME: LazyLock<BTreeMap<&str, &DirectiveSyntax>> = LazyLock::new(|| {
+        let forms = &catalog().forms;
+        forms.iter().map(|form| (form.name(), *form)).collect()
+    });
+    BY_NAME.get(name).copied()
 }
 
 impl ServerBlock {

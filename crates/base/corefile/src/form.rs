@@ -339,5 +339,6 @@ impl ArgumentSyntax {
 pub const MISPLACED_PROPERTY_HINT: &str = "write it into the braces, on a line of its own";
 
 fn first_word(line: &'static str) -> &'static str {
-    line.split(' ').next().unwrap_or(line)
+    let end = line.bytes().position(|byte| byte == b' ');
+    end.and_then(|end| line.get(..end)).unwrap_or(line)
 }

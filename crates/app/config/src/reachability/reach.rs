@@ -51,8 +51,9 @@ impl<'a> StageReachabilityModel<'a> {
                 .enumerate()
                 .rev()
                 .filter(|(_, forward)| forward.except.is_empty() && !may_try_next_forward(forward));
-            let mut first = BTreeMap::new();
-            first.extend(keepers.flat_map(|(index, it)| it.zones().map(move |zone| (zone, index))));
+            let first = keepers
+                .flat_map(|(index, forward)| forward.zones().map(move |zone| (zone, index)))
+                .collect();
             return Self {
                 block,
                 sources,

@@ -81,6 +81,7 @@ pub(super) fn merge_lines(lines: Vec<Located<ForwardConfig>>) -> Vec<Located<For
     }
     let mut groups: Vec<LineGroup> = Vec::new();
     let mut zones = ForwardedZones::default();
+    zones.0.reserve(lines.len());
     for mut line in lines.into_iter().flat_map(split_range) {
         // Without its zone, the line can be compared with the settings of a group.
         let from = mem::replace(&mut line.from, Name::root());

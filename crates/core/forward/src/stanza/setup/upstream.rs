@@ -174,8 +174,11 @@ fn default_port(transport: Option<&EncryptedTransport>) -> u16 {
     }
 }
 
-/// Returns whether `text` looks like a path or names an existing file.
+/// Returns whether `text` looks like a path, or is no address and names an existing file.
 fn is_path(text: &str) -> bool {
+    if text.parse::<IpAddr>().is_ok() || text.parse::<SocketAddr>().is_ok() {
+        return false;
+    }
     text.starts_with(['/', '.']) || Path::new(text).is_file()
 }
 
