@@ -1,11 +1,11 @@
-//! Forwards queries over UDP on the thread that received them.
+//! Forwards queries on the thread that received them.
 //!
 //! An [`InlineUdpForwarder`] serves a thread that reads datagrams in batches, without a task per query
 //! and without another thread. It sends only simple queries and accepts only final answers. It
 //! makes no decisions of its own: the choice of upstream, the validation of responses and caching
 //! use the same code as the query runtime. Other queries are not started here. A query whose
 //! response is late or not final continues in the query runtime as an [`UnfinishedQuery`], with its
-//! socket, as if it had started there.
+//! socket, as if it had started there. [`stream`] does the same for upstreams that need a connection.
 //!
 //! Each forwarder has its own sockets, which it reuses by the rules of
 //! [`crate::upstream::udp::idle`]. A socket that received anything while idle is closed when it is
@@ -13,6 +13,7 @@
 
 mod readiness;
 mod socket;
+mod stream;
 mod upstream;
 
 use std::io;
@@ -25,18 +26,20 @@ use rustix::io::Errno;
 use rustix::net::{RecvFlags, SendFlags};
 use slab::Slab;
 use socket::{IdleSocketRef, InlineUpstreamSocket, close};
+pub use stream::InlineOutcomeSink;
+use stream::StreamSender;
 use tokio::time::Instant;
 use upstream::WorkerUpstreamState;
 
 use crate::question::UpstreamProtocol;
-use crate::resolver::{InlineUpstreamQuery, UnfinishedQuery, UpstreamDatagramKind};
+use crate::resolver::{InlineResponseKind, InlineUpstreamQuery, UnfinishedQuery};
 use crate::upstream::Upstream;
-use crate::upstream::exchange::UDP_PAYLOAD;
+use crate::upstream::exchange::{StartedExchange, UDP_PAYLOAD};
 use crate::upstream::udp::StartedUdpExchange;
 use crate::upstream::udp::idle::ChosenSocket;
-use crate::{ForwardAnswer, Question, Resolver};
+use crate::{ForwardAnswer, Question, Resolver, Transport};
 
-/// Forwards queries over UDP for one worker thread, without tasks. `T` is the caller's state for
+/// Forwards the queries of one UDP worker thread, without a task for each. `T` is the caller's state for
 /// each query.
 #[derive(Debug)]
 pub struct InlineUdpForwarder<T> {
@@ -49,6 +52,8 @@ pub struct InlineUdpForwarder<T> {
     pending: Slab<PendingUpstreamQuery<T>>,
     /// The sockets and queries of each upstream.
     upstreams: Vec<WorkerUpstreamState>,
+    /// The way to upstreams that need a connection. Without it, async tasks forward those queries.
+    streams: Option<StreamSender<T>>,
     /// The serial number of the most recently opened socket.
     last_socket_number: u64,
     /// The number of calls to [`Self::poll`] since the last one that blocked.
@@ -126,11 +131,33 @@ impl<T: InlineForwardRequest> InlineUdpForwarder<T> {
             sockets: Slab::new(),
             pending: Slab::new(),
             upstreams: Vec::new(),
+            streams: None,
             last_socket_number: 0,
             busy_polls: 0,
             send_buffer: Vec::with_capacity(SEND_BUFFER_SIZE),
             receive_buffer: Box::new([0; RECEIVE_BUFFER_SIZE]),
             events: Box::new([EpollEvent::empty(); MAX_EVENTS]),
+        }
+    }
+
+    /// Lets this forwarder use connections too, and returns the task that passes the outcomes of those
+    /// queries to `sink`. It ends after the forwarder and the last such query. The other methods do not count
+    /// these queries.
+    pub fn use_connections<S>(&mut self, sink: S) -> impl Future<Output = ()> + Send + use<T, S>
+    where
+        S: InlineOutcomeSink<T>,
+        T: Send + 'static,
+    {
+        let (sender, task) = StreamSender::new(sink);
+        self.streams = Some(sender);
+        task
+    }
+
+    /// Writes the queries that [`Self::forward`] has queued on connections. The thread must have entered the
+    /// query runtime, and must not be one of its own.
+    pub fn write_queued(&mut self) {
+        if let Some(streams) = &mut self.streams {
+            streams.write_queued();
         }
     }
 
@@ -149,7 +176,7 @@ impl<T: InlineForwardRequest> InlineUdpForwarder<T> {
         self.pending.len()
     }
 
-    /// Sends a query upstream after a cache miss.
+    /// Sends a query upstream after a cache miss, or queues it for [`Self::write_queued`].
     ///
     /// # Errors
     ///
@@ -165,6 +192,13 @@ impl<T: InlineForwardRequest> InlineUdpForwarder<T> {
         else {
             return Err(item);
         };
+
+        if inline_query.first.transport == Transport::Tcp {
+            return match &mut self.streams {
+                Some(streams) => streams.queue(question, item, inline_query, now),
+                None => Err(item),
+            };
+        }
 
         let upstream = inline_query.first.upstream();
         let id = rand::random();
@@ -390,9 +424,9 @@ impl<T: InlineForwardRequest> InlineUdpForwarder<T> {
             .inline_query
             .classify(question, datagram, pending.id)
         {
-            UpstreamDatagramKind::Stray => return SocketReadOutcome::StillWaiting,
-            UpstreamDatagramKind::Answer(message) => self.complete(key, message, now, each),
-            UpstreamDatagramKind::Other => {
+            InlineResponseKind::Stray => return SocketReadOutcome::StillWaiting,
+            InlineResponseKind::Answer(message) => self.complete(key, message, now, each),
+            InlineResponseKind::Other => {
                 let response = datagram.to_vec();
                 self.hand_over(key, Some(Ok(response)), each);
             }
@@ -485,14 +519,14 @@ impl<T: InlineForwardRequest> InlineUdpForwarder<T> {
         if let Some(pending) = pending
             && let Some(question) = pending.item.question()
         {
-            let exchange = Box::new(StartedUdpExchange {
+            let exchange = StartedExchange::Udp(Box::new(StartedUdpExchange {
                 socket: socket.connected,
                 id: pending.id,
                 edns: pending.inline_query.first.edns,
                 started: pending.started,
                 refusals: pending.refusals,
                 arrived,
-            });
+            }));
             let unfinished = pending.inline_query.hand_over(question, exchange);
             each(
                 pending.item,
@@ -508,8 +542,8 @@ impl<T: InlineForwardRequest> Default for InlineUdpForwarder<T> {
     }
 }
 
-/// Maximum number of pending queries that one UDP worker thread forwards itself. Further queries
-/// run as async tasks, which have per-client limits.
+/// Maximum number of pending queries that one UDP worker thread forwards itself over UDP, and
+/// again over connections. Further queries run as async tasks, which have per-client limits.
 const MAX_PENDING: usize = 256;
 
 const RECEIVE_BUFFER_SIZE: usize = 4096;

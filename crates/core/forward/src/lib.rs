@@ -38,6 +38,7 @@ mod problems;
 mod query_key;
 mod question;
 mod resolver;
+mod shared_task;
 mod single_label;
 mod sockets;
 mod special_use;
@@ -57,7 +58,9 @@ pub use config::{
 };
 pub use context::{ForwardContext, MAX_IN_FLIGHT};
 pub use doh_path::{DohPath, InvalidDohPath};
-pub use inline::{InlineForwardOutcome, InlineForwardRequest, InlineUdpForwarder};
+pub use inline::{
+    InlineForwardOutcome, InlineForwardRequest, InlineOutcomeSink, InlineUdpForwarder,
+};
 pub use metrics::ForwardMetrics;
 pub use private_zones::{LONGEST_DEFAULT_PRIVATE_ZONE, is_default_private_zone};
 pub use problems::{LOOP, NO_UPSTREAM};

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use fetcher::UpstreamFetcher;
 pub use inline_query::UnfinishedQuery;
-pub(crate) use inline_query::{InlineUpstreamQuery, UpstreamDatagramKind};
+pub(crate) use inline_query::{InlineResponseKind, InlineUpstreamQuery};
 use portolan_proto::{Qname, Rtype};
 use portolan_runtime::clock;
 pub use preview::ForwardPreview;

@@ -43,10 +43,10 @@ use crate::stanza::race::{HedgedUpstreamQuery, LateAnswerHandler, NO_HEALTHY, TO
 use crate::stanza::refusals::RefusedClients;
 use crate::stanza::upstreams::UpstreamSet;
 use crate::upstream::Upstream;
+use crate::upstream::exchange::StartedExchange;
 use crate::upstream::health::UpstreamCondition;
 use crate::upstream::settings::UpstreamSettings;
 use crate::upstream::target::UpstreamTarget;
-use crate::upstream::udp::StartedUdpExchange;
 use crate::{
     ForwardAnswer, ForwardConfig, ForwardContext, ForwardError, MAX_UPSTREAMS, Question,
     StanzaBuildError, Transport, UpstreamStatus, single_label,
@@ -104,6 +104,7 @@ pub(crate) struct FirstUpstreamAttempt {
     /// The remaining attempts.
     plan: UpstreamAttemptPlan,
     attempt: PlannedUpstreamAttempt,
+    pub(crate) transport: Transport,
     /// Whether the query has an OPT record.
     pub(crate) edns: bool,
 }
@@ -351,7 +352,7 @@ impl ForwardStanza {
         if !candidates.iter().any(is_good) {
             return None;
         }
-        // If inline forwarders skipped an upstream with another transport, it would lose its turns.
+        // If inline forwarders skipped an upstream, it would lose its turns.
         if !upstreams
             .iter()
             .all(|upstream| upstream.transports.supports_inline(question))
@@ -365,11 +366,13 @@ impl ForwardStanza {
         let is_first_good = candidates.get(attempt.upstream).is_some_and(is_good);
         let upstream = upstreams.get(attempt.upstream)?;
         let edns = upstream.transports.is_offered_edns(question, 0, now);
+        let transport = upstream.transports.transport_for(question);
         (is_first_good && !plan.starts_with_two).then(|| FirstUpstreamAttempt {
             stanza: Arc::clone(self),
             upstreams,
             plan,
             attempt,
+            transport,
             edns,
         })
     }
@@ -379,7 +382,7 @@ impl ForwardStanza {
     pub(crate) async fn resume(
         question: &Arc<Question>,
         first: FirstUpstreamAttempt,
-        resumed: Box<StartedUdpExchange>,
+        resumed: StartedExchange,
         late: Option<impl LateAnswerHandler>,
     ) -> Result<ForwardAnswer, ForwardError> {
         let FirstUpstreamAttempt {
@@ -387,9 +390,9 @@ impl ForwardStanza {
             upstreams,
             plan,
             attempt,
-            edns: _,
+            ..
         } = first;
-        let deadline = resumed.started + TOTAL_BUDGET;
+        let deadline = resumed.started() + TOTAL_BUDGET;
         let resumed = Some((attempt, resumed));
         let race = stanza.race(question, &upstreams, plan, resumed, deadline, late);
         // Inline forwarders never start a query that may fall through to another stanza.
@@ -403,7 +406,7 @@ impl ForwardStanza {
         question: &Arc<Question>,
         upstreams: &[Arc<Upstream>],
         plan: UpstreamAttemptPlan,
-        resumed: Option<(PlannedUpstreamAttempt, Box<StartedUdpExchange>)>,
+        resumed: Option<(PlannedUpstreamAttempt, StartedExchange)>,
         deadline: Instant,
         late: Option<impl LateAnswerHandler>,
     ) -> Result<ForwardStanzaAnswer, ForwardError> {
@@ -536,7 +539,7 @@ impl FirstUpstreamAttempt {
         let is_repeat = self.plan.has_tried_all();
         let timer = HedgeTimer::new(
             self.upstream(),
-            Transport::Udp,
+            self.transport,
             self.attempt.round,
             is_repeat,
             at,

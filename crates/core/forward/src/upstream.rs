@@ -27,12 +27,11 @@ use tokio::time::Instant;
 
 use crate::stanza::quality::QueryCounts;
 use crate::upstream::error::ExchangeError;
-use crate::upstream::exchange::{ExchangeDeadline, UDP_PAYLOAD, is_usable_rcode};
+use crate::upstream::exchange::{ExchangeDeadline, StartedExchange, UDP_PAYLOAD, is_usable_rcode};
 use crate::upstream::health::{AttemptRole, SentQuery, UpstreamCondition, UpstreamHealth};
 use crate::upstream::settings::UpstreamSettings;
 use crate::upstream::target::UpstreamTarget;
 use crate::upstream::transports::{UpstreamSendOptions, UpstreamTransports};
-use crate::upstream::udp::StartedUdpExchange;
 use crate::{Question, Transport};
 
 /// An upstream server: its transports and its health.
@@ -126,11 +125,11 @@ impl Upstream {
         question: &Question,
         role: AttemptRole,
         options: UpstreamSendOptions,
-        resumed: Option<Box<StartedUdpExchange>>,
+        resumed: Option<StartedExchange>,
         deadline: ExchangeDeadline,
     ) -> Result<Message, ExchangeError> {
         let sent_at = match &resumed {
-            Some(resumed) => resumed.started,
+            Some(resumed) => resumed.started(),
             None => {
                 self.transports.metrics().sent();
                 Instant::now()
@@ -156,13 +155,23 @@ impl Upstream {
         result
     }
 
-    /// Records a final answer that a UDP worker thread received directly and counts in its
-    /// thread-local metrics. Post-processes the message as [`UpstreamTransports::exchange`] does.
-    pub(crate) fn on_inline_response(self: &Arc<Self>, message: &mut Message, elapsed: Duration) {
+    /// Records a final answer to a query that a UDP worker thread sent, which the caller counts in the
+    /// metrics. Post-processes the message as [`UpstreamTransports::exchange`] does.
+    pub(crate) fn on_inline_response(
+        self: &Arc<Self>,
+        message: &mut Message,
+        transport: Transport,
+        elapsed: Duration,
+    ) {
         self.transports.on_response(message);
-        self.transports.record_round_trip(Transport::Udp, elapsed);
+        self.transports.record_round_trip(transport, elapsed);
         if self.affects_health(message) {
-            self.update_health(|health, now| health.on_answer(message, now));
+            self.update_health(|health, now| {
+                if transport == Transport::Tcp {
+                    health.transport.tcp_answered();
+                }
+                health.on_answer(message, now);
+            });
         }
     }
 

@@ -13,7 +13,7 @@ use crate::question::UdpResponseMatch;
 use crate::resolver::in_flight::InFlightQueryGuard;
 use crate::resolver::loop_timer::LoopCheckTimer;
 use crate::stanza::FirstUpstreamAttempt;
-use crate::upstream::udp::StartedUdpExchange;
+use crate::upstream::exchange::StartedExchange;
 use crate::{ForwardAnswer, ForwardError, ForwardStanza, Question, question};
 
 /// The resolver's state for a query that a UDP worker thread sends upstream itself. The worker's
@@ -39,37 +39,32 @@ pub(crate) struct InlineUpstreamQuery {
 pub struct UnfinishedQuery {
     question: Arc<Question>,
     inline_query: InlineUpstreamQuery,
-    /// The UDP exchange with the upstream that the worker thread started.
-    exchange: Box<StartedUdpExchange>,
+    /// The exchange with the upstream that the worker thread started.
+    exchange: StartedExchange,
 }
 
-/// A UDP worker thread's classification of a datagram received from an upstream.
-pub(crate) enum UpstreamDatagramKind {
+/// A UDP worker thread's classification of a message received from an upstream.
+pub(crate) enum InlineResponseKind {
     /// A final answer to the query.
     Answer(Message),
-    /// A datagram that does not match the query or cannot be parsed.
+    /// A message that does not match the query or cannot be parsed.
     Stray,
     /// A response that is not a final answer, so that an async task has to continue the query.
     Other,
 }
 
 impl InlineUpstreamQuery {
-    /// Classifies a datagram with respect to the query with this `question` section and message
+    /// Classifies a response with respect to the query with this `question` section and message
     /// `id`.
-    pub(crate) fn classify(
-        &self,
-        question: &[u8],
-        datagram: &[u8],
-        id: u16,
-    ) -> UpstreamDatagramKind {
-        match question::match_response(question, datagram, id) {
+    pub(crate) fn classify(&self, question: &[u8], response: &[u8], id: u16) -> InlineResponseKind {
+        match question::match_response(question, response, id) {
             UdpResponseMatch::Answer(message) if self.first.is_final(message.rcode()) => {
-                UpstreamDatagramKind::Answer(message)
+                InlineResponseKind::Answer(message)
             }
             UdpResponseMatch::Answer(_) | UdpResponseMatch::HeaderError => {
-                UpstreamDatagramKind::Other
+                InlineResponseKind::Other
             }
-            UdpResponseMatch::Stray => UpstreamDatagramKind::Stray,
+            UdpResponseMatch::Stray => InlineResponseKind::Stray,
         }
     }
 
@@ -97,7 +92,7 @@ impl InlineUpstreamQuery {
             generation,
         } = self;
         let upstream = first.upstream();
-        upstream.on_inline_response(&mut message, elapsed);
+        upstream.on_inline_response(&mut message, first.transport, elapsed);
         first.record_answered();
 
         let mut answer = ForwardAnswer::from_upstream(message, Arc::clone(upstream.label()));
@@ -110,7 +105,7 @@ impl InlineUpstreamQuery {
     pub(crate) fn hand_over(
         self,
         question: Question,
-        exchange: Box<StartedUdpExchange>,
+        exchange: StartedExchange,
     ) -> UnfinishedQuery {
         UnfinishedQuery {
             question: Arc::new(question),

@@ -39,10 +39,9 @@ use crate::stanza::hedge_timer::HedgeTimer;
 use crate::stanza::policy::{MAX_SENDS, PlannedUpstreamAttempt, UpstreamAttemptPlan};
 use crate::upstream::Upstream;
 use crate::upstream::error::{ExchangeError, ExchangeErrorKind};
-use crate::upstream::exchange::ExchangeDeadline;
+use crate::upstream::exchange::{ExchangeDeadline, StartedExchange};
 use crate::upstream::health::{AttemptRole, UpstreamCondition};
 use crate::upstream::transports::UpstreamSendOptions;
-use crate::upstream::udp::StartedUdpExchange;
 use crate::{
     ForwardAnswer, ForwardConfig, ForwardContext, ForwardError, Question, Transport,
     UpstreamSelectionPolicy,
@@ -146,7 +145,7 @@ impl<'a, L: LateAnswerHandler> HedgedUpstreamQuery<'a, L> {
     pub(crate) async fn run(
         &self,
         plan: UpstreamAttemptPlan,
-        resumed: Option<(PlannedUpstreamAttempt, Box<StartedUdpExchange>)>,
+        resumed: Option<(PlannedUpstreamAttempt, StartedExchange)>,
     ) -> Result<ForwardAnswer, ForwardError> {
         self.hedging.count_query();
         let mut attempts = QueryAttempts::new(plan);
@@ -216,7 +215,7 @@ impl<'a, L: LateAnswerHandler> HedgedUpstreamQuery<'a, L> {
         &self,
         attempts: &mut QueryAttempts<'a>,
         attempt: PlannedUpstreamAttempt,
-        resumed: Option<Box<StartedUdpExchange>>,
+        resumed: Option<StartedExchange>,
     ) {
         let PlannedUpstreamAttempt {
             upstream: index,
@@ -231,8 +230,8 @@ impl<'a, L: LateAnswerHandler> HedgedUpstreamQuery<'a, L> {
         };
         let started = match &resumed {
             Some(exchange) => {
-                options.edns = exchange.edns;
-                exchange.started
+                options.edns = exchange.has_edns();
+                exchange.started()
             }
             None => Instant::now(),
         };

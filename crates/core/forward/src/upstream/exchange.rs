@@ -5,6 +5,9 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use portolan_proto::{Message, Rcode};
 use tokio::time::Instant;
 
+use crate::upstream::stream::started::StartedStreamExchange;
+use crate::upstream::udp::StartedUdpExchange;
+
 /// The UDP payload size advertised to upstreams, in octets. It avoids fragmentation on any path
 /// (RFC 9715 §3).
 pub(crate) const UDP_PAYLOAD: u16 = 1232;
@@ -32,6 +35,44 @@ pub(crate) struct ExchangeResponse {
     pub(crate) message: Message,
     /// Whether the socket or connection had been used before.
     pub(crate) reused: bool,
+}
+
+/// An exchange that a UDP worker thread has started, and left for an async task to finish.
+#[derive(Debug)]
+pub(crate) enum StartedExchange {
+    Udp(Box<StartedUdpExchange>),
+    Stream(Box<StartedStreamExchange>),
+}
+
+impl StartedExchange {
+    /// Returns the time at which the query was sent.
+    pub(crate) fn started(&self) -> Instant {
+        match self {
+            Self::Udp(exchange) => exchange.started,
+            Self::Stream(exchange) => exchange.started,
+        }
+    }
+
+    /// Returns whether the query has an OPT record.
+    pub(crate) fn has_edns(&self) -> bool {
+        match self {
+            Self::Udp(exchange) => exchange.edns,
+            Self::Stream(exchange) => exchange.edns,
+        }
+    }
+
+    pub(super) fn into_udp(self) -> Option<Box<StartedUdpExchange>> {
+        match self {
+            Self::Udp(exchange) => Some(exchange),
+            Self::Stream(_) => None,
+        }
+    }
+
+    /// Returns whether the upstream, which has now refused `refusals` datagrams, has probably refused this
+    /// query.
+    pub(crate) fn is_refused(&self, refusals: u64) -> bool {
+        matches!(self, Self::Udp(exchange) if exchange.is_refused(refusals))
+    }
 }
 
 impl ExchangeDeadline {

@@ -14,12 +14,13 @@ use crate::metrics::UpstreamMetrics;
 use crate::upstream::edns::EdnsSupport;
 use crate::upstream::error::{ExchangeError, ExchangeErrorKind};
 use crate::upstream::exchange::{
-    ExchangeDeadline, ExchangeResponse, UpstreamEndpoints, is_usable_rcode,
+    ExchangeDeadline, ExchangeResponse, StartedExchange, UpstreamEndpoints, is_usable_rcode,
 };
 use crate::upstream::expiring_flag::ExpiringFlag;
 use crate::upstream::round_trip::{RttEstimate, RttEstimator};
 use crate::upstream::settings::UpstreamSettings;
 use crate::upstream::stream::StreamTransport;
+use crate::upstream::stream::started::StartedStreamExchange;
 use crate::upstream::target::UpstreamTarget;
 use crate::upstream::udp;
 use crate::upstream::udp::pool::{ConnectedSocket, UdpSocketPool};
@@ -119,13 +120,14 @@ impl UpstreamTransports {
         !self.settings.force_tcp && !self.target.is_encrypted()
     }
 
-    /// Returns whether a UDP worker thread can send this query itself, which requires plain UDP
-    /// without case randomization.
+    /// Returns whether a UDP worker thread can send this query itself, which requires a connection, or
+    /// plain UDP without case randomization.
     pub(crate) fn supports_inline(&self, question: &Question) -> bool {
-        if self.settings.prefer_udp || self.settings.case_randomization {
+        if question.transport != Transport::Udp {
             return false;
         }
-        question.transport == Transport::Udp && self.allows_udp()
+        let has_special_udp = self.settings.prefer_udp || self.settings.case_randomization;
+        !self.allows_udp() || !has_special_udp
     }
 
     /// Returns whether a query should carry an OPT record, given that it has already been `sent`
@@ -153,24 +155,24 @@ impl UpstreamTransports {
         &self,
         question: &Question,
         options: UpstreamSendOptions,
-        mut resumed: Option<Box<StartedUdpExchange>>,
+        mut resumed: Option<StartedExchange>,
         deadline: ExchangeDeadline,
     ) -> Result<Message, ExchangeError> {
         let mut edns = options.edns;
         let mut message = loop {
-            let exchanged = match options.transport {
-                Transport::Udp => {
-                    self.exchange_over_udp(
-                        question,
-                        edns,
-                        options.new_socket,
-                        resumed.take(),
-                        deadline,
-                    )
-                    .await
+            let new_socket = options.new_socket;
+            let exchanged = match (resumed.take(), options.transport) {
+                (Some(StartedExchange::Stream(resumed)), _) => {
+                    self.exchange_over_connection(question, edns, Some(resumed), deadline)
+                        .await
                 }
-                Transport::Tcp => {
-                    self.exchange_over_connection(question, edns, deadline)
+                (None, Transport::Tcp) => {
+                    self.exchange_over_connection(question, edns, None, deadline)
+                        .await
+                }
+                (resumed, _) => {
+                    let resumed = resumed.and_then(StartedExchange::into_udp);
+                    self.exchange_over_udp(question, edns, new_socket, resumed, deadline)
                         .await
                 }
             };
@@ -283,7 +285,7 @@ impl UpstreamTransports {
                 // A spoofer may have sent the wrong letter case, but cannot answer over TCP.
                 Err(error) if matches!(error.cause, ExchangeErrorKind::CaseMismatch) => {
                     let message = self
-                        .exchange_over_connection(question, edns, deadline)
+                        .exchange_over_connection(question, edns, None, deadline)
                         .await?;
                     if !question.is_echoed_exactly(message.wire()) {
                         self.changes_case.set(now);
@@ -300,7 +302,7 @@ impl UpstreamTransports {
         let retries_here = self.settings.prefer_udp || question.transport == Transport::Tcp;
         if retries_here && message.flags().has(Flags::TRUNCATED) {
             return self
-                .exchange_over_connection(question, edns, deadline)
+                .exchange_over_connection(question, edns, None, deadline)
                 .await;
         }
         Ok(message)
@@ -312,17 +314,42 @@ impl UpstreamTransports {
         &'a self,
         question: &'a Question,
         edns: bool,
+        resumed: Option<Box<StartedStreamExchange>>,
         deadline: ExchangeDeadline,
     ) -> BoxFuture<'a, Result<Message, ExchangeError>> {
         let round_trip = self.round_trip(Transport::Tcp);
         Box::pin(async move {
             let exchange = self
                 .connections
-                .exchange(question, edns, round_trip, deadline);
+                .exchange(question, edns, resumed, round_trip, deadline);
             let ExchangeResponse { message, reused } = exchange.await?;
             self.metrics.count_connection_exchange(reused);
             Ok(message)
         })
+    }
+
+    /// Queues the query of a UDP worker thread on a connection, unless that has just closed.
+    pub(crate) fn start_over_connection(
+        &self,
+        question: &Question,
+        edns: bool,
+        now: Instant,
+    ) -> Option<StartedStreamExchange> {
+        let exchange = self.connections.start(question, edns, now)?;
+        self.metrics.sent();
+        Some(exchange)
+    }
+
+    /// Ends an exchange of [`Self::start_over_connection`] with its parsed `answer`.
+    pub(crate) fn complete_over_connection(
+        &self,
+        exchange: StartedStreamExchange,
+        answer: &mut Message,
+        elapsed: Duration,
+    ) {
+        let reused = self.connections.complete(exchange, answer);
+        self.metrics.count_connection_exchange(reused);
+        self.metrics.answered(answer.rcode(), elapsed);
     }
 
     /// Opens a UDP socket to the upstream.

@@ -61,11 +61,25 @@ async fn an_inline_forwarder_can_block_on_its_own_thread() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn only_a_prompt_answer_over_a_connection_is_taken_inline() {
+    let upstream = FakeUpstream::answering().await.unwrap();
+    let setup = ResolverFixture::new(&[&upstream], |config| config.force_tcp = true).await;
+    setup.ask("a.example").await;
+    setup.ask("b.example").await;
+    assert_eq!(answered_inline(&setup), 2);
+
+    let slow = scripted(|query| delayed_reply(query, 600)).await;
+    let setup = ResolverFixture::new(&[&slow], |config| config.force_tcp = true).await;
+    setup.ask("a.example").await;
+    assert_eq!(answered_inline(&setup), 0);
+    assert_eq!(slow.count(), 1, "the late query keeps its connection");
+}
+
+#[tokio::test(start_paused = true)]
 async fn special_settings_force_the_general_path() {
     let upstream = FakeUpstream::answering().await.unwrap();
     type Change = fn(&mut portolan_forward::ForwardConfig);
-    let changes: [Change; 6] = [
-        |config| config.force_tcp = true,
+    let changes: [Change; 5] = [
         |config| config.prefer_udp = true,
         |config| config.case_randomization = true,
         |config| config.max_concurrent = 5,

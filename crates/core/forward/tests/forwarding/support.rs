@@ -6,18 +6,20 @@ use std::os::unix::net::UnixDatagram;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::mpsc::TryRecvError;
 use std::sync::{Arc, mpsc};
+use std::thread;
 use std::time::Duration;
 
 use portolan_forward::{
     CacheConfig, CacheMetricLabels, ForwardAnswer, ForwardConfig, ForwardContext, ForwardError,
-    ForwardMetrics, ForwardStanza, InlineForwardOutcome, InlineForwardRequest, InlineUdpForwarder,
-    QueryOrigin, Question, Resolver, ResponseCache, SocketBudget, UnstartedForwardStanza,
-    UpstreamConfig,
+    ForwardMetrics, ForwardStanza, InlineForwardOutcome, InlineForwardRequest, InlineOutcomeSink,
+    InlineUdpForwarder, QueryOrigin, Question, Resolver, ResponseCache, SocketBudget,
+    UnstartedForwardStanza, UpstreamConfig,
 };
 use portolan_proto::{Class, Rtype};
 use portolan_runtime::Tasks;
 use portolan_testkit::upstream::{FakeUpstream, ReceivedQuery, ReplyBuilder, UpstreamAction};
 use prometheus::Registry;
+use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -80,6 +82,30 @@ impl InlineTask {
     }
 }
 
+/// Passes outcomes to their tasks, and counts the answers.
+struct ResultSender(Arc<AtomicUsize>);
+
+impl InlineOutcomeSink<InlineTask> for ResultSender {
+    fn accept(&mut self, task: InlineTask, outcome: InlineForwardOutcome) {
+        let is_answer = matches!(outcome, InlineForwardOutcome::Answer { .. });
+        self.0.fetch_add(usize::from(is_answer), Ordering::Relaxed);
+        drop(task.result_tx.send(Some(outcome)));
+    }
+
+    fn set_waiting(&mut self, _count: usize) {}
+}
+
+/// Writes the queued queries on another thread, because one of the runtime must not.
+fn write_queued(forwarder: &mut InlineUdpForwarder<InlineTask>) {
+    let runtime = Handle::current();
+    thread::scope(|scope| {
+        scope.spawn(|| {
+            let _entered = runtime.enter();
+            forwarder.write_queued();
+        });
+    });
+}
+
 impl InlineWorker {
     /// Starts the worker, which also advances the clock until it is dropped.
     fn start() -> Self {
@@ -96,6 +122,8 @@ impl InlineWorker {
         let busy = Arc::clone(&is_busy);
         TaskTracker::new().spawn(async move {
             let mut forwarder = InlineUdpForwarder::new();
+            let results = ResultSender(Arc::clone(&count));
+            TaskTracker::new().spawn(forwarder.use_connections(results));
             for round in (0..BUSY_ROUNDS).cycle() {
                 let is_busy = busy.load(Ordering::Relaxed);
                 if is_busy && round > 0 {
@@ -107,8 +135,9 @@ impl InlineWorker {
                     match task_rx.try_recv() {
                         Ok(task) => {
                             let question = task.question.clone();
-                            if let Err(task) = forwarder.forward(&question, task) {
-                                drop(task.result_tx.send(None));
+                            match forwarder.forward(&question, task) {
+                                Ok(()) => write_queued(&mut forwarder),
+                                Err(task) => drop(task.result_tx.send(None)),
                             }
                         }
                         Err(TryRecvError::Empty) => break,
@@ -117,16 +146,14 @@ impl InlineWorker {
                 }
                 // Send the results only after the metrics have been updated.
                 let mut arrivals = Vec::new();
-                let each = |task: InlineTask, arrival| arrivals.push((task.result_tx, arrival));
+                let each = |task, arrival| arrivals.push((task, arrival));
                 if end.load(Ordering::Relaxed) {
                     forwarder.hand_over_all(each);
                 } else {
                     forwarder.poll((!is_busy).then(|| listener.as_fd()), each);
                 }
-                for (end, arrival) in arrivals {
-                    let is_answer = matches!(arrival, InlineForwardOutcome::Answer { .. });
-                    count.fetch_add(usize::from(is_answer), Ordering::Relaxed);
-                    drop(end.send(Some(arrival)));
+                for (task, arrival) in arrivals {
+                    ResultSender(Arc::clone(&count)).accept(task, arrival);
                 }
                 forwarder.sweep_idle();
             }
@@ -174,7 +201,7 @@ const BUSY_ROUNDS: usize = 16;
     reason = "a timer would not wait in real time"
 )]
 async fn advance_clock() {
-    std::thread::sleep(Duration::from_millis(1));
+    thread::sleep(Duration::from_millis(1));
     sleep_ms(1).await;
 }
 

@@ -9,6 +9,7 @@ mod inbox;
 mod outbox;
 mod peer;
 mod remote;
+mod stream_answers;
 
 use std::net::{SocketAddr, UdpSocket};
 use std::os::fd::AsFd as _;
@@ -29,6 +30,7 @@ use portolan_forward::{
     UnfinishedQuery,
 };
 use remote::RemoteClientQuery;
+use stream_answers::StreamAnswerSender;
 use tokio_util::sync::CancellationToken;
 
 use crate::clock::now;
@@ -126,6 +128,9 @@ impl UdpWorker {
             waiting: PendingQueryGaugeGuard::new(&self.shared, 0),
             is_stopping: false,
         };
+        let stream_answers = StreamAnswerSender::new(self);
+        self.queries
+            .run(outgoing.forwarder.use_connections(stream_answers));
 
         for turn in (0..CLEANUP_INTERVAL_BATCHES).cycle() {
             // Block on the socket only if no inline query is waiting for an upstream.
@@ -217,6 +222,7 @@ impl UdpWorker {
             scratch.tallies.flush(outcome::elapsed(now));
         }
         self.flush(&mut outgoing.outbox);
+        outgoing.forwarder.write_queued();
     }
 
     /// Answers a batch without PROXY protocol headers. Each query tries the fast path first, if the
@@ -478,19 +484,12 @@ impl UdpWorker {
         self.queries.spawn_update(update, respond);
     }
 
-    /// Returns a function that sends one response from another thread.
     fn response_sender(
         &self,
         peer: SocketAddr,
         local: Option<LocalAddress>,
     ) -> impl FnOnce(&[u8]) + use<> {
-        let socket = Arc::clone(&self.socket);
-        let errors = self.shared.families.send_errors.clone();
-        move |response| {
-            if !send(&socket, response, peer, local) {
-                errors.inc();
-            }
-        }
+        response_sender(&self.socket, &self.shared, peer, local)
     }
 
     fn flush<P: PeerAddr>(&self, outbox: &mut UdpSendBatch<P>) {
@@ -510,6 +509,22 @@ fn has_any_proxy_header<P: PeerAddr>(inbox: &UdpReceiveBatch<P>) -> bool {
         .queries()
         .iter()
         .any(|query| has_header(inbox.octets(query)))
+}
+
+/// Returns a function that sends one response from another thread.
+fn response_sender(
+    socket: &Arc<UdpSocket>,
+    shared: &ServerState,
+    peer: SocketAddr,
+    local: Option<LocalAddress>,
+) -> impl FnOnce(&[u8]) + use<> {
+    let socket = Arc::clone(socket);
+    let errors = shared.families.send_errors.clone();
+    move |response| {
+        if !send(&socket, response, peer, local) {
+            errors.inc();
+        }
+    }
 }
 
 /// Sends one response, and returns whether the kernel accepted it.

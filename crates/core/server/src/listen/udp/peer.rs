@@ -7,7 +7,7 @@ use nix::sys::socket::{SockaddrIn, SockaddrIn6, SockaddrLike};
 
 /// A client's socket address in the kernel's format for one address family, which is compact enough
 /// to store many per batch.
-pub(super) trait PeerAddr: SockaddrLike + Copy + Eq + Debug + 'static {
+pub(super) trait PeerAddr: SockaddrLike + Copy + Eq + Debug + Send + 'static {
     /// Converts the address to the standard library's type.
     fn to_std(self) -> SocketAddr;
 
