@@ -52,17 +52,16 @@ macro_rules! mnemonics {
             type Err = UnknownMnemonicError;
 
             fn from_str(text: &str) -> Result<Self, UnknownMnemonicError> {
-                let upper = text.to_ascii_uppercase();
-                match upper.as_str() {
-                    $($text => Ok(Self($value)),)+
-                    other => other
-                        .strip_prefix($unknown)
-                        // Rust's integer parser would also accept a sign.
-                        .filter(|digits| digits.bytes().all(|octet| octet.is_ascii_digit()))
-                        .and_then(|digits| digits.parse().ok())
-                        .map(Self)
-                        .ok_or(UnknownMnemonicError),
-                }
+                $(if text.eq_ignore_ascii_case($text) {
+                    return Ok(Self($value));
+                })+
+                text.split_at_checked($unknown.len())
+                    .filter(|(prefix, _)| prefix.eq_ignore_ascii_case($unknown))
+                    // Rust's integer parser would also accept a sign.
+                    .filter(|(_, digits)| digits.bytes().all(|octet| octet.is_ascii_digit()))
+                    .and_then(|(_, digits)| digits.parse().ok())
+                    .map(Self)
+                    .ok_or(UnknownMnemonicError)
             }
         }
     };

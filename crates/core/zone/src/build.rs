@@ -1,144 +1,187 @@
 //! Groups parsed records into the nodes of a zone.
 
 use std::collections::BTreeSet;
+use std::mem;
 use std::sync::Arc;
 
 use portolan_proto::{Name, Rrset, RrsetRef, Rtype};
-use smallvec::SmallVec;
 
 use crate::fields;
 use crate::key::NameSortKey;
-use crate::master::{ParseError, ParsedRecord, ParsedZone, ZoneWarningKind};
-use crate::tree::ZoneNode;
+use crate::master::{ParseError, ParsedRecord, ParsedRecords, ParsedZone, ZoneWarningKind};
+use crate::tree::{NameTree, ZoneNode, ZoneNodeChange};
+
+/// The RRsets of one name in wire form, in buffers that the next name reuses.
+#[derive(Default)]
+struct NodeDraft {
+    octets: Vec<u8>,
+    /// The end of each RRset in `octets`.
+    ends: Vec<usize>,
+}
+
+/// Turns the sorted records of each name into a [`NodeDraft`].
+struct NodeBuilder<'z> {
+    apex: &'z Name,
+    records: &'z ParsedRecords,
+    /// Receives the warnings.
+    parsed: &'z mut ParsedZone,
+    draft: NodeDraft,
+}
 
 /// Builds the nodes of a zone in canonical order, consuming the parsed records. Fails if the apex
 /// has no SOA.
 pub(crate) fn build_nodes(
     apex: &Name,
-    records: &mut ParsedZone,
+    parsed: &mut ParsedZone,
 ) -> Result<Vec<Arc<ZoneNode>>, ParseError> {
-    let mut keyed = with_keys(apex, std::mem::take(&mut records.records));
-    // Records of one name and type keep the order of the file.
-    keyed.sort_by(|(a, one), (b, other)| a.cmp(b).then(one.rtype.cmp(&other.rtype)));
-    let nodes: Vec<Arc<ZoneNode>> = keyed
-        .chunk_by(|(a, _), (b, _)| a == b)
-        .filter_map(|records_of_one| build_node(records_of_one, records))
-        .collect();
-    let top = nodes.first().filter(|node| node.key.octets().is_empty());
-    let Some(top) = top.filter(|node| node.has(Rtype::SOA)) else {
-        return Err(records.missing_soa(apex));
-    };
-    if !top.has(Rtype::NS) {
-        // A warning about the whole zone points to its SOA record.
-        let soa = keyed.iter().find(|(_, record)| record.rtype == Rtype::SOA);
-        records.warn(
-            soa.map(|(_, record)| record.position),
-            ZoneWarningKind::NoNs,
-        );
-    }
+    let mut nodes = Vec::with_capacity(parsed.records.list.len());
+    for_each_name(apex, parsed, |key, draft| nodes.push(draft.to_node(key)))?;
     Ok(nodes)
 }
 
-/// Pairs each record with the key of its owner, and drops records outside the zone.
-fn with_keys(apex: &Name, records: Vec<ParsedRecord>) -> Vec<(NameSortKey, ParsedRecord)> {
-    let mut last: Option<(Name, NameSortKey)> = None;
-    let keyed = records.into_iter().filter_map(|record| {
-        // In most files the records of one name are adjacent.
-        let known = last.take().filter(|(name, _)| *name == record.owner);
-        let (name, key) = match known {
-            Some(known) => known,
-            None => (
-                record.owner.clone(),
-                NameSortKey::from_name(&record.owner, apex)?,
-            ),
-        };
-        last = Some((name, key.clone()));
-        Some((key, record))
-    });
-    keyed.collect()
-}
-
-/// Builds a node from the records of one name, which must be sorted by type. Returns `None` if no
-/// record is usable.
-fn build_node(
-    keyed: &[(NameSortKey, ParsedRecord)],
+/// Like [`build_nodes`], but returns only the changes from an `earlier` version. Names that have not changed
+/// then take no further memory.
+pub(crate) fn build_changes(
+    apex: &Name,
     parsed: &mut ParsedZone,
-) -> Option<Arc<ZoneNode>> {
-    let (key, _) = keyed.first()?;
-    let is_apex = key.octets().is_empty();
-    let alias = keyed
-        .iter()
-        .find(|(_, record)| record.rtype == Rtype::CNAME);
-    if is_apex && let Some((_, alias)) = alias {
-        parsed.warn(
-            Some(alias.position),
-            ZoneWarningKind::AliasAtApex(alias.owner.clone()),
-        );
-    }
-    let mut sets = SmallVec::new();
-    for records in keyed.chunk_by(|(_, a), (_, b)| a.rtype == b.rtype) {
-        let Some((
-            _,
-            ParsedRecord {
-                owner,
-                rtype,
-                position,
-                ..
-            },
-        )) = records.first()
-        else {
-            continue;
-        };
-        // A CNAME at the apex violates the standard, but is common enough to be tolerated.
-        let warning = if *rtype == Rtype::SOA && !is_apex {
-            ZoneWarningKind::SoaBelowApex(owner.clone())
-        } else if alias.is_some() && !is_apex && !is_allowed_with_cname(*rtype) {
-            ZoneWarningKind::CnameAndOtherData(owner.clone(), *rtype)
-        } else {
-            sets.extend(build_rrset(records, parsed));
-            continue;
-        };
-        parsed.warn(Some(*position), warning);
-    }
-    let key = key.clone();
-    (!sets.is_empty()).then(|| Arc::new(ZoneNode { key, sets }))
+    earlier: &NameTree,
+) -> Result<Vec<ZoneNodeChange>, ParseError> {
+    let mut changes = Vec::new();
+    let mut old_nodes = earlier.nodes().peekable();
+    for_each_name(apex, parsed, |key, draft| {
+        while let Some(removed) = old_nodes.next_if(|old| old.key.octets() < key) {
+            changes.push((removed.key.clone(), None));
+        }
+        let old = old_nodes.next_if(|old| old.key.octets() == key);
+        if old.is_none_or(|old| !draft.equals(old)) {
+            let node = draft.to_node(key);
+            changes.push((node.key.clone(), Some(node)));
+        }
+    })?;
+    changes.extend(old_nodes.map(|removed| (removed.key.clone(), None)));
+    Ok(changes)
 }
 
-/// Builds an RRset from records of one name and type. Skips duplicates, and skips excess records
-/// with a warning.
-fn build_rrset(records: &[(NameSortKey, ParsedRecord)], parsed: &mut ParsedZone) -> Option<Rrset> {
-    let (_, first) = records.first()?;
-    let owner = &first.owner;
-    let rtype = first.rtype;
-    let mut seen: BTreeSet<Vec<u8>> = BTreeSet::new();
-    let mut octets = Vec::new();
-    for (_, record) in records {
-        // RFC 2181 §5: an RRset contains no duplicates.
-        if records.len() > 1 && !seen.insert(fields::canonical(rtype, &record.rdata)) {
-            continue;
+/// Calls `each` with the key and the RRsets of each name that has a usable record, in canonical order.
+fn for_each_name(
+    apex: &Name,
+    parsed: &mut ParsedZone,
+    mut each: impl FnMut(&[u8], &NodeDraft),
+) -> Result<(), ParseError> {
+    let mut records = mem::take(&mut parsed.records);
+    records.sort();
+    let at_apex = |rtype| {
+        records
+            .list
+            .iter()
+            .take_while(|record| record.is_at_apex())
+            .find(|record| record.rtype == rtype)
+    };
+    let soa = at_apex(Rtype::SOA).ok_or_else(|| parsed.missing_soa(apex))?;
+
+    let mut builder = NodeBuilder {
+        apex,
+        records: &records,
+        parsed,
+        draft: NodeDraft::default(),
+    };
+    for of_name in records.by_name() {
+        builder.draft_node(of_name);
+        if !builder.draft.ends.is_empty() {
+            each(records.key(&of_name[0]), &builder.draft);
         }
-        let is_first = octets.is_empty();
-        let warning = if !is_first && is_singleton_type(rtype) {
-            ZoneWarningKind::MultipleSingletons(owner.clone(), rtype)
-        } else if !is_first && octets.len() + record.rdata.len() > Rrset::MAX_WIRE {
-            ZoneWarningKind::RrsetTooLarge(owner.clone(), rtype)
-        } else {
-            // RFC 2181 §5.2: an RRset has one TTL. Each signature has the TTL of the RRset that it
-            // covers.
-            let is_other = record.ttl != first.ttl && rtype != Rtype::RRSIG;
-            let ttl = if is_other { first.ttl } else { record.ttl };
-            Rrset::write_record(&mut octets, rtype, ttl, &record.rdata);
-            if is_other {
-                parsed.warn(
-                    Some(record.position),
-                    ZoneWarningKind::TtlMismatch(owner.clone(), rtype),
-                );
-            }
-            continue;
-        };
-        parsed.warn(Some(record.position), warning);
     }
-    Some(RrsetRef::from_wire(&octets).to_rrset())
+    if at_apex(Rtype::NS).is_none() {
+        // A warning about the whole zone points to its SOA record.
+        parsed.warn(Some(soa.position()), ZoneWarningKind::NoNs);
+    }
+    Ok(())
+}
+
+impl NodeDraft {
+    fn sets(&self) -> impl Iterator<Item = RrsetRef<'_>> {
+        let mut start = 0;
+        self.ends
+            .iter()
+            .map(move |&end| RrsetRef::from_wire(&self.octets[mem::replace(&mut start, end)..end]))
+    }
+
+    fn equals(&self, node: &ZoneNode) -> bool {
+        self.sets().eq(node.sets.iter().map(Rrset::borrowed))
+    }
+
+    fn to_node(&self, key: &[u8]) -> Arc<ZoneNode> {
+        Arc::new(ZoneNode {
+            key: NameSortKey::from_octets(key),
+            sets: self.sets().map(RrsetRef::to_rrset).collect(),
+        })
+    }
+}
+
+impl NodeBuilder<'_> {
+    /// Replaces the draft with the usable records of one name, which must be sorted by type.
+    fn draft_node(&mut self, of_name: &[ParsedRecord]) {
+        self.draft.octets.clear();
+        self.draft.ends.clear();
+        let alias = of_name.iter().find(|record| record.rtype == Rtype::CNAME);
+        // A CNAME at the apex violates the standard, but is common enough to be tolerated.
+        if let Some(alias) = alias.filter(|alias| alias.is_at_apex()) {
+            self.warn(alias, ZoneWarningKind::AliasAtApex);
+        }
+        for of_type in of_name.chunk_by(|left, right| left.rtype == right.rtype) {
+            let first = &of_type[0];
+            let rtype = first.rtype;
+            if first.is_at_apex() {
+                self.add_rrset(of_type);
+            } else if rtype == Rtype::SOA {
+                self.warn(first, ZoneWarningKind::SoaBelowApex);
+            } else if alias.is_some() && !is_allowed_with_cname(rtype) {
+                self.warn(first, |owner| {
+                    ZoneWarningKind::CnameAndOtherData(owner, rtype)
+                });
+            } else {
+                self.add_rrset(of_type);
+            }
+        }
+    }
+
+    /// Adds the RRset of the records of one name and type. Skips duplicates, and skips excess records
+    /// with a warning.
+    fn add_rrset(&mut self, of_type: &[ParsedRecord]) {
+        let first = &of_type[0];
+        let rtype = first.rtype;
+        let start = self.draft.octets.len();
+        let mut seen: BTreeSet<Vec<u8>> = BTreeSet::new();
+        for record in of_type {
+            let rdata = self.records.rdata(record);
+            // RFC 2181 §5: an RRset contains no duplicates.
+            if of_type.len() > 1 && !seen.insert(fields::canonical(rtype, rdata)) {
+                continue;
+            }
+            let length = self.draft.octets.len() - start;
+            if length > 0 && is_singleton_type(rtype) {
+                self.warn(record, |owner| {
+                    ZoneWarningKind::MultipleSingletons(owner, rtype)
+                });
+            } else if length > 0 && length + rdata.len() > Rrset::MAX_WIRE {
+                self.warn(record, |owner| ZoneWarningKind::RrsetTooLarge(owner, rtype));
+            } else if record.ttl != first.ttl && rtype != Rtype::RRSIG {
+                // RFC 2181 §5.2: an RRset has one TTL. Each signature has the TTL of the RRset that it
+                // covers.
+                Rrset::write_record(&mut self.draft.octets, rtype, first.ttl, rdata);
+                self.warn(record, |owner| ZoneWarningKind::TtlMismatch(owner, rtype));
+            } else {
+                Rrset::write_record(&mut self.draft.octets, rtype, record.ttl, rdata);
+            }
+        }
+        self.draft.ends.push(self.draft.octets.len());
+    }
+
+    /// Records the warning that `kind` makes from the owner of `record`.
+    fn warn(&mut self, record: &ParsedRecord, kind: impl FnOnce(Name) -> ZoneWarningKind) {
+        let owner = self.records.owner(record, self.apex);
+        self.parsed.warn(Some(record.position()), kind(owner));
+    }
 }
 
 /// Returns whether these RRsets may coexist at one name, by the rules that apply when a zone is

@@ -26,6 +26,11 @@ impl NameSortKey {
             .then(|| Self(encode(name.as_wire(), apex_length).as_slice().into()))
     }
 
+    /// Copies the octets of a key.
+    pub(crate) fn from_octets(octets: &[u8]) -> Self {
+        Self(octets.into())
+    }
+
     pub(crate) fn octets(&self) -> &[u8] {
         &self.0
     }

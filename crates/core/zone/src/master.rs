@@ -11,6 +11,7 @@ mod generate;
 pub(crate) mod mnemonic;
 mod name;
 mod rare;
+mod records;
 mod service;
 pub(crate) mod single;
 mod soa;
@@ -25,6 +26,8 @@ pub use error::{ParseError, ParseErrorKind, ZoneWarning, ZoneWarningKind};
 use mnemonic::class_of;
 use portolan_memory::MemoryBudget;
 use portolan_proto::{Class, Name, ReplyRecord, Rtype};
+use records::NewRecord;
+pub(crate) use records::{ParsedRecord, ParsedRecords};
 
 use crate::{digest, fields};
 
@@ -41,23 +44,10 @@ pub struct InputFile {
 /// and the path as written.
 pub type IncludeLoader<'i> = dyn FnMut(&str, &str) -> Result<InputFile, String> + 'i;
 
-/// One record parsed from a master file or received in a transfer.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct ParsedRecord {
-    pub(crate) owner: Name,
-    pub(crate) rtype: Rtype,
-    pub(crate) ttl: u32,
-    /// The RDATA in wire format.
-    pub(crate) rdata: Box<[u8]>,
-    /// The record's position: the index of its file in `ParsedZone::files`, and the line number.
-    pub(crate) position: (u16, u32),
-}
-
 /// The records and warnings collected from the files of a zone.
 #[derive(Debug, Default)]
 pub(crate) struct ParsedZone {
-    /// The records in file order.
-    pub(crate) records: Vec<ParsedRecord>,
+    pub(crate) records: ParsedRecords,
     /// The names of the files, starting with the main zone file.
     pub(crate) files: Vec<Arc<str>>,
     /// The first [`MAX_WARNINGS`] warnings about skipped or corrected records.
@@ -84,6 +74,8 @@ struct MasterFileParser<'r, 'i> {
     /// The number of leading records that have no TTL yet and will take it from the SOA.
     without_ttl: usize,
     memory: MemoryBudget,
+    /// The buffer in which each owner is read.
+    owner_buffer: Vec<u8>,
     parsed: ParsedZone,
 }
 
@@ -118,6 +110,7 @@ pub(crate) fn read(
         count: 0,
         without_ttl: 0,
         memory: MemoryBudget::default(),
+        owner_buffer: Vec::new(),
         parsed: ParsedZone::default(),
     };
     let scope = MasterFileScope {
@@ -127,7 +120,7 @@ pub(crate) fn read(
         depth: 0,
     };
     reader.parse_file(source, scope)?;
-    reader.parsed.prefer_proper_soa(apex);
+    reader.parsed.prefer_proper_soa();
     Ok(reader.parsed)
 }
 
@@ -152,17 +145,17 @@ pub(crate) fn from_wire_records(
         } = record;
         let kind = if is_meta(rtype) {
             ParseErrorKind::MetaType(rtype)
-        } else if parsed.records.len() >= MAX_RECORDS {
+        } else if parsed.records.list.len() >= MAX_RECORDS {
             ParseErrorKind::TooManyRecords(MAX_RECORDS)
         } else if !is_well_formed(rtype, &rdata) {
             ParseErrorKind::InvalidRdata(rtype)
         } else {
-            let record = ParsedRecord {
-                owner,
+            let record = NewRecord {
+                owner: &owner,
                 rtype,
                 // RFC 2181 §8: a TTL with the top bit set is zero.
                 ttl: if ttl > 0x7fff_ffff { 0 } else { ttl },
-                rdata: rdata.into(),
+                rdata: &rdata,
                 position: NO_POSITION,
             };
             parsed.add(apex, record);
@@ -190,21 +183,21 @@ fn is_well_formed(rtype: Rtype, rdata: &[u8]) -> bool {
 
 impl ParsedZone {
     /// Adds a record to the zone `apex`, or skips it with a warning.
-    fn add(&mut self, apex: &Name, record: ParsedRecord) {
+    fn add(&mut self, apex: &Name, record: NewRecord<'_>) {
         let position = record.position;
         let kind = if !record.owner.is_within(apex) {
-            ZoneWarningKind::OutOfZone(record.owner, apex.clone())
-        } else if let Err(length) = digest::check(record.rtype, &record.rdata) {
+            ZoneWarningKind::OutOfZone(record.owner.clone(), apex.clone())
+        } else if let Err(length) = digest::check(record.rtype, record.rdata) {
             let owner = record.owner.clone();
             let rtype = record.rtype;
             if digest::breaks_transfers(rtype) {
                 ZoneWarningKind::DigestLength(owner, rtype, length.found, length.expected)
             } else {
-                self.records.push(record);
+                self.records.push(apex, record);
                 ZoneWarningKind::UnusableDigest(owner, rtype, length.found, length.expected)
             }
         } else {
-            self.records.push(record);
+            self.records.push(apex, record);
             return;
         };
         self.warn(Some(position), kind);
@@ -347,8 +340,10 @@ impl MasterFileParser<'_, '_> {
         if !entry.is_indented
             && let Some((owner, rest)) = tokens.split_first()
         {
-            let wire = absolute(owner, scope)?;
-            let name = Name::from_wire(&wire)
+            self.owner_buffer.clear();
+            name::read_name(owner, &scope.origin, &mut self.owner_buffer)
+                .map_err(|kind| (owner.position, kind))?;
+            let name = Name::from_wire(&self.owner_buffer)
                 .map_err(|_| (start, ParseErrorKind::BadName("it is too long")))?;
             scope.owner = Some(name);
             written_owner = Some(owner);
@@ -403,11 +398,11 @@ impl MasterFileParser<'_, '_> {
             .spend(record_memory(&owner, &rdata))
             .map_err(|error| (start, ParseErrorKind::Memory(error)))?;
         let ttl = self.effective_ttl(ttl, rtype, &rdata);
-        let record = ParsedRecord {
-            owner,
+        let record = NewRecord {
+            owner: &owner,
             rtype,
             ttl,
-            rdata: rdata.into(),
+            rdata: &rdata,
             position,
         };
         self.parsed.add(self.apex, record);
@@ -507,7 +502,7 @@ impl MasterFileParser<'_, '_> {
             _ => None,
         };
         if let Some(minimum) = minimum {
-            for record in self.parsed.records.iter_mut().take(self.without_ttl) {
+            for record in self.parsed.records.list.iter_mut().take(self.without_ttl) {
                 record.ttl = minimum;
             }
             self.without_ttl = 0;
@@ -516,7 +511,7 @@ impl MasterFileParser<'_, '_> {
             self.default_ttl = minimum;
             self.without_ttl = match minimum {
                 Some(_) => 0,
-                None => self.parsed.records.len() + 1,
+                None => self.parsed.records.list.len() + 1,
             };
         }
         known.or(minimum).unwrap_or(0)

@@ -61,7 +61,7 @@ pub(crate) struct NameTreeEntry {
 /// The first 16 bytes of a name's sort key, padded with zeros. Prefixes that differ compare like
 /// their keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct SortKeyPrefix([u64; 2]);
+pub(crate) struct SortKeyPrefix([u64; 2]);
 
 /// An in-order iterator over a tree that can skip whole subtrees.
 struct NameTreeCursor<'t> {
@@ -126,7 +126,7 @@ impl NameTree {
         let leaves = nodes
             .chunks(MAX_FANOUT / 2)
             .filter_map(|leaf| {
-                let names: Vec<_> = leaf.iter().cloned().map(NameTreeEntry::new).collect();
+                let names: Arc<[_]> = leaf.iter().cloned().map(NameTreeEntry::new).collect();
                 NameSubtree::leaf(names)
             })
             .collect();
@@ -393,7 +393,7 @@ impl NameTreeEntry {
 }
 
 impl SortKeyPrefix {
-    fn from_key(key: &[u8]) -> Self {
+    pub(crate) fn from_key(key: &[u8]) -> Self {
         let mut octets = [0; 16];
         for (octet, own) in octets.iter_mut().zip(key) {
             *octet = *own;

@@ -78,6 +78,25 @@ impl Zone {
         })
     }
 
+    /// Like [`Self::read`], for a later version of this zone. The two share the names that have not changed.
+    ///
+    /// # Errors
+    ///
+    /// Returns the first error.
+    pub fn read_again(
+        &self,
+        file: InputFile,
+        include: &mut IncludeLoader<'_>,
+    ) -> Result<LoadedZone, ParseError> {
+        let mut records = master::read(&self.apex, file, include)?;
+        let changes = build::build_changes(&self.apex, &mut records, &self.tree)?;
+        Ok(LoadedZone {
+            zone: self.with_changes(&changes).with_signer(None),
+            warnings: records.warnings,
+            files: records.files,
+        })
+    }
+
     /// Builds a zone from wire-format records, such as those of a transfer. Records of classes
     /// other than IN are skipped.
     ///
@@ -101,11 +120,15 @@ impl Zone {
     }
 
     fn from_tree(apex: Name, tree: NameTree) -> Self {
-        let (records, digest) = tree.nodes().fold((0, 0_u64), |(records, sum), node| {
-            let (more, digest) = count_and_digest(node);
-            (records + more, sum.wrapping_add(digest))
-        });
-        let has_cuts = tree.nodes().any(|node| is_cut(node));
+        let mut records = 0;
+        let mut digest = 0_u64;
+        let mut has_cuts = false;
+        for node in tree.nodes() {
+            let (count, sum) = count_and_digest(node);
+            records += count;
+            digest = digest.wrapping_add(sum);
+            has_cuts |= is_cut(node);
+        }
         Self {
             apex,
             nsec3: Nsec3Chain::new(&tree),
@@ -412,5 +435,38 @@ mod tests {
             "a.example.org.: invalid RDATA for type A"
         );
         assert!(Zone::from_records(zone.apex(), []).is_err());
+    }
+
+    #[test]
+    fn a_zone_that_is_read_again_equals_a_new_one_and_shares_its_unchanged_names() {
+        let apex: Name = "example.org".parse().unwrap();
+        let file = |records: &str| InputFile {
+            name: "db".into(),
+            octets: format!("$TTL 9\n@ SOA a b 1 2 3 4 5\n@ NS a\nkept A 192.0.2.1\n{records}")
+                .into(),
+        };
+        let no_include = &mut |_: &str, _: &str| Err(String::new());
+        let versions = [
+            "",
+            "a A 192.0.2.2\nz TXT last",
+            "a A 192.0.2.2\na A 192.0.2.3\nsub NS a",
+            "a 60 A 192.0.2.2\na 60 A 192.0.2.3\nsub CNAME a\nsub TXT skipped",
+        ];
+        for before in versions {
+            let earlier = Zone::read(&apex, file(before), no_include).unwrap().zone;
+            for after in versions {
+                let new = Zone::read(&apex, file(after), no_include).unwrap();
+                let again = earlier.read_again(file(after), no_include).unwrap();
+                assert!(
+                    again.zone.rrsets().eq(new.zone.rrsets()),
+                    "{before} to {after}"
+                );
+                assert_eq!(again.zone.digest(), new.zone.digest());
+                assert_eq!(again.zone.record_count(), new.zone.record_count());
+                assert_eq!(again.warnings.len(), new.warnings.len());
+                let kept = |zone: &Zone| std::ptr::from_ref(zone.tree.node(b"kept\0").unwrap());
+                assert_eq!(kept(&again.zone), kept(&earlier));
+            }
+        }
     }
 }

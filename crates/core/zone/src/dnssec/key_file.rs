@@ -35,13 +35,13 @@ impl ZoneKey {
         let no_include =
             &mut |_: &str, _: &str| Err("a key file cannot include other files".to_owned());
         let records = master::read(&Name::root(), public, no_include)?.records;
-        let position = records.last().map(|record| (record.position.1, 1));
+        let position = records.list.last().map(|record| (record.position().1, 1));
         let wrong = |message: &str| key_error(&file, position, message);
-        let [record] = &records[..] else {
+        let [record] = &records.list[..] else {
             return Err(wrong(EXPECTED_ONE_DNSKEY));
         };
         let (Rtype::DNSKEY, &[1, low @ (0 | 1), 3, algorithm, ref public @ ..]) =
-            (record.rtype, &*record.rdata)
+            (record.rtype, records.rdata(record))
         else {
             return Err(wrong(EXPECTED_ONE_DNSKEY));
         };
@@ -61,9 +61,9 @@ impl ZoneKey {
         };
         let timing = private.timing()?;
         let key = pair.map(|pair| Self {
-            owner: record.owner.clone(),
+            owner: records.owner(record, &Name::root()),
             signs_any_zone: false,
-            dnskey: record.rdata.clone(),
+            dnskey: records.rdata(record).into(),
             ttl: if record.ttl == 0 {
                 DEFAULT_KEY_TTL
             } else {

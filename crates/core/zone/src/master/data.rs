@@ -14,6 +14,9 @@ use super::{ParseErrorKind, TextPosition, service, special, time};
 use crate::fields;
 use crate::fields::RdataFieldKind;
 
+/// The size of a buffer that most RDATA fits into.
+const USUAL_RDATA_BYTES: usize = 32;
+
 impl<'e, 't> RdataParser<'e, 't> {
     /// Parses the RDATA of a record of type `rtype`. `position` is that of the type token, for
     /// errors about missing data.
@@ -27,7 +30,7 @@ impl<'e, 't> RdataParser<'e, 't> {
             tokens,
             origin,
             position,
-            out: Vec::new(),
+            out: Vec::with_capacity(USUAL_RDATA_BYTES),
         };
         let error = match data.record(rtype) {
             Ok(()) if data.out.len() > usize::from(u16::MAX) => ParseErrorKind::TooMuchData,

@@ -222,6 +222,8 @@ fn word(rest: &[u8]) -> &[u8] {
     let mut at = 0;
     while let Some(&octet) = rest.get(at) {
         match octet {
+            // These are most of the bytes of a file.
+            b'*'..=b':' | b'A'..=b'Z' | b'_'..=b'z' => at += 1,
             // A backslash escapes the next byte.
             b'\\' if rest.get(at + 1).is_some_and(|next| *next != b'\n') => at += 2,
             b'\n' | b';' | b'(' | b')' | b'"' => break,
@@ -251,6 +253,10 @@ fn is_zero_width(c: char) -> bool {
 
 /// Returns the first character of `rest`, if it is valid UTF-8.
 fn first_char(rest: &[u8]) -> Option<char> {
+    let first = *rest.first()?;
+    if first.is_ascii() {
+        return Some(first.into());
+    }
     let start = rest.get(..4).unwrap_or(rest);
     start.utf8_chunks().next()?.valid().chars().next()
 }

@@ -29,18 +29,17 @@ pub(super) fn means_apex(token: &MasterFileToken<'_>, owner: &Name, apex: &Name)
 impl ParsedZone {
     /// Drops a SOA record whose owner was corrected to the apex, if the files also contain a SOA
     /// that is written at the apex.
-    pub(super) fn prefer_proper_soa(&mut self, apex: &Name) {
+    pub(super) fn prefer_proper_soa(&mut self) {
         let Some(moved) = self.moved_soa else {
             return;
         };
-        let is_soa = |record: &ParsedRecord| record.rtype == Rtype::SOA && record.owner == *apex;
-        if self
-            .records
+        let is_soa = |record: &ParsedRecord| record.rtype == Rtype::SOA && record.is_at_apex();
+        let records = &mut self.records.list;
+        if records
             .iter()
-            .any(|it| is_soa(it) && it.position != moved)
+            .any(|record| is_soa(record) && record.position() != moved)
         {
-            self.records
-                .retain(|it| !is_soa(it) || it.position != moved);
+            records.retain(|record| !is_soa(record) || record.position() != moved);
         }
     }
 

@@ -1,6 +1,5 @@
 //! Reads zone files once to report their errors and warnings. Blocks.
 
-use std::collections::BTreeMap;
 use std::fmt;
 
 use portolan_file_watch::paths;
@@ -46,7 +45,7 @@ pub(crate) fn examine(config: &ZoneFileConfig) -> Vec<ZoneFileDiagnostic> {
     let mut findings = Vec::new();
     for file in found {
         for apex in config.zones_of(&file.path) {
-            let Some(reading) = read(&apex, &file.path, &BTreeMap::new()) else {
+            let Some(reading) = read(&apex, &file.path, None, |_| None) else {
                 let message = format!("{}: it cannot be read", file.path);
                 findings.push(ZoneFileDiagnostic::Unreadable(message));
                 continue;

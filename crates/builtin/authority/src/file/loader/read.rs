@@ -1,6 +1,5 @@
 //! Reads one zone from its files. Blocks.
 
-use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -16,20 +15,22 @@ pub(super) struct ZoneReadResult {
     pub(super) files: Vec<Arc<str>>,
 }
 
-/// Reads a zone, or returns `None` if its main file cannot be read. Files in `texts` are not read
-/// from disk again.
+/// Reads a zone, or returns `None` if its main file cannot be read. Files whose text `known` returns are not
+/// read from disk again. The zone shares its unchanged names with an `earlier` version.
 pub(super) fn read(
     apex: &Name,
     file: &Arc<str>,
-    texts: &BTreeMap<Arc<str>, Vec<u8>>,
+    earlier: Option<&Zone>,
+    mut known: impl FnMut(&str) -> Option<Vec<u8>>,
 ) -> Option<ZoneReadResult> {
-    let source = |name: &str| match texts.get(name) {
-        Some(text) => Ok(InputFile {
+    let mut source = |name: &str| match known(name) {
+        Some(octets) => Ok(InputFile {
             name: name.into(),
-            octets: text.clone(),
+            octets,
         }),
         None => disk::open(Path::new(name)),
     };
+    let main = source(file).ok()?;
     let mut files = vec![Arc::clone(file)];
     let mut include = |from: &str, path: &str| {
         let path = disk::include_path(from, path)
@@ -38,7 +39,10 @@ pub(super) fn read(
         files.push(path.as_str().into());
         source(&path).map_err(|error| format!("{path}: {error}"))
     };
-    let loaded = Zone::read(apex, source(file).ok()?, &mut include);
+    let loaded = match earlier {
+        Some(earlier) => earlier.read_again(main, &mut include),
+        None => Zone::read(apex, main, &mut include),
+    };
     let result = loaded.map(|loaded| {
         let digest = loaded.zone.digest();
         (loaded, digest)

@@ -152,15 +152,14 @@ impl ZoneFileTask {
         self.deferred = deferred.into_iter().map(|(apex, _)| apex).collect();
         let has_changed = before != self.zones.len() || !to_read.is_empty();
 
-        let readings = blocking(move || {
-            to_read
-                .into_iter()
-                .map(|(apex, file)| {
-                    let reading = read(&apex, &file, &texts);
-                    (apex, file, reading)
-                })
-                .collect::<Vec<_>>()
-        });
+        let to_read = to_read
+            .into_iter()
+            .map(|(apex, file)| {
+                let served = self.zones.get(&apex).and_then(|zone| zone.served.as_ref());
+                (apex, file, served.map(|served| Arc::clone(&served.zone)))
+            })
+            .collect();
+        let readings = blocking(move || read_all(to_read, texts));
         for (apex, file, reading) in readings.await? {
             if let Some(reading) = reading {
                 self.apply_reading(apex, file, reading);
@@ -295,6 +294,28 @@ impl ZoneFileTask {
         }
         self.zones_tx.send_replace(zones);
     }
+}
+
+/// Reads each zone from its main file, given its earlier version and the `texts` of the changed files.
+fn read_all(
+    zones: Vec<(Name, Arc<str>, Option<Arc<Zone>>)>,
+    mut texts: BTreeMap<Arc<str>, Vec<u8>>,
+) -> Vec<(Name, Arc<str>, Option<ZoneReadResult>)> {
+    let mut readings = Vec::new();
+    let mut zones = zones.into_iter().peekable();
+    while let Some((apex, file, earlier)) = zones.next() {
+        // Several zones may have one file, so only the last one can do without a copy.
+        let is_last = zones.peek().is_none();
+        let reading = read(&apex, &file, earlier.as_deref(), |name| {
+            if is_last {
+                texts.remove(name)
+            } else {
+                texts.get(name).cloned()
+            }
+        });
+        readings.push((apex, file, reading));
+    }
+    readings
 }
 
 impl MonitoredZone {
