@@ -23,6 +23,7 @@
 #![forbid(unsafe_code)]
 
 mod budget;
+mod fields;
 mod format;
 mod functions;
 mod gaps;

@@ -1,8 +1,8 @@
 //! The `template` directive: answers that are computed from the question.
 
+mod data;
 mod setup;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use portolan_corefile::fallthrough::Fallthrough;
@@ -15,6 +15,7 @@ use portolan_proto::{
 use portolan_server::{DnsRequest, QueryStage, QueryStageResult, RuleIndex};
 use portolan_zone::read_record;
 
+use self::data::{DataField, NameMatch, QueryData};
 pub(crate) use self::setup::{FORM, setup};
 use crate::install::{DirectiveInstallContext, ServerBlockHandlers};
 use crate::pattern::ComparableRegex;
@@ -81,6 +82,8 @@ impl Eq for RecordTemplate {}
 struct TemplateStage {
     /// The directives, in configuration order.
     templates: Vec<Template>,
+    /// The fields that each of them reads. Making the others would be most of the cost of a query.
+    fields: Vec<Vec<DataField>>,
     /// The positions in `templates`, by zone.
     index: RuleIndex,
     /// The name of the block's view; empty if it has none.
@@ -102,7 +105,7 @@ impl QueryStage for TemplateStage {
 
     fn answer(&self, request: &DnsRequest<'_>) -> QueryStageResult {
         let query = request.query;
-        let Some(settings) = self.find(query) else {
+        let Some((settings, fields)) = self.find(query) else {
             return QueryStageResult::Next;
         };
         let zone = settings
@@ -110,12 +113,20 @@ impl QueryStage for TemplateStage {
             .iter()
             .filter(|zone| query.qname.is_within(zone))
             .max_by_key(|zone| zone.label_count());
-        let name = query.qname.to_string();
-        let Some((zone, groups)) = zone.zip(settings.groups(&name)) else {
+        let name = query.qname.to_text();
+        let Some((zone, found)) = zone.zip(settings.find_match(&name)) else {
             return QueryStageResult::Failed("no pattern of this template matches".to_owned());
         };
-        let rtype = settings.rtype.unwrap_or(query.qtype);
-        let rendered = data(request, zone, name, rtype, groups, &self.view)
+        let data = QueryData {
+            request,
+            zone,
+            name: &name,
+            rtype: settings.rtype.unwrap_or(query.qtype),
+            found,
+            view: &self.view,
+        };
+        let rendered = data
+            .to_value(fields)
             .ok_or_else(|| "the question is too large".to_owned())
             .and_then(|data| settings.render(&data, query.qclass));
         match rendered {
@@ -141,18 +152,19 @@ impl TemplateStage {
             }
         }
         Self {
+            fields: templates.iter().map(Template::used_fields).collect(),
             templates,
             index,
             view: view.to_owned(),
         }
     }
 
-    /// Returns the first template that does not pass the query on.
-    fn find(&self, query: &Query<'_>) -> Option<&Template> {
+    /// Returns the first template that does not pass the query on, with the fields that it reads.
+    fn find(&self, query: &Query<'_>) -> Option<(&Template, &[DataField])> {
         let position = self.index.first(&query.qname, None, |position| {
             self.templates[position].handles(query)
         })?;
-        self.templates.get(position)
+        Some((self.templates.get(position)?, self.fields.get(position)?))
     }
 }
 
@@ -184,26 +196,24 @@ impl Template {
                 .any(|record| record.section == Section::Answer)
     }
 
-    /// Returns the capture groups of the first pattern that matches `name`, or `None` if none does.
-    fn groups(&self, name: &str) -> Option<CaptureGroups> {
+    /// Returns the groups of the first pattern that matches `name`, or `None` if none does.
+    fn find_match<'t>(&'t self, name: &'t str) -> Option<NameMatch<'t>> {
         if self.patterns.is_empty() {
-            return Some(vec![("0".to_owned(), name.to_owned())]);
+            return Some(NameMatch::Whole(name));
         }
-        self.patterns.iter().find_map(|pattern| {
-            let captures = pattern.captures(name)?;
-            let text = |group: Option<regex::Match<'_>>| {
-                group.map_or_else(String::new, |group| group.as_str().to_owned())
-            };
-            let numbered = captures
+        self.patterns
+            .iter()
+            .find_map(|pattern| Some(NameMatch::Groups(pattern, pattern.captures(name)?)))
+    }
+
+    /// Returns the fields that the records can read.
+    fn used_fields(&self) -> Vec<DataField> {
+        let is_used = |field: &DataField| {
+            self.records
                 .iter()
-                .enumerate()
-                .map(|(number, group)| (number.to_string(), text(group)));
-            let named = pattern
-                .capture_names()
-                .flatten()
-                .map(|name| (name.to_owned(), text(captures.name(name))));
-            Some(numbered.chain(named).collect())
-        })
+                .any(|record| record.compiled.may_read(field.name()))
+        };
+        DataField::ALL.into_iter().filter(is_used).collect()
     }
 
     /// Renders and parses the records for a query.
@@ -225,75 +235,6 @@ impl Template {
         }
         Ok(records)
     }
-}
-
-/// The capture groups of a pattern, keyed by both number and name.
-type CaptureGroups = Vec<(String, String)>;
-
-/// Builds the query data that `.` refers to in a Go template. Returns `None` if the data is too
-/// large.
-fn data(
-    request: &DnsRequest<'_>,
-    zone: &Name,
-    name: String,
-    rtype: Rtype,
-    groups: CaptureGroups,
-    view: &str,
-) -> Option<TemplateValue> {
-    let query = request.query;
-    let numbered = groups
-        .iter()
-        .filter(|(key, _)| key.parse::<usize>().is_ok())
-        .map(|(_, text)| text.as_str().into())
-        .collect();
-    let question = [("Name".to_owned(), original_case_name(query).into())];
-    let message = [("Id".to_owned(), i64::from(query.id).into())];
-    let groups = groups
-        .iter()
-        .map(|(key, text)| (key.clone(), text.as_str().into()));
-    let metadata = [("view/name".to_owned(), view.into())];
-    let entries: [(&str, TemplateValue); 10] = [
-        ("Zone", zone.to_string().into()),
-        ("Name", name.into()),
-        ("Class", query.qclass.to_string().into()),
-        ("Type", rtype.to_string().into()),
-        ("Match", TemplateValue::list(numbered)?),
-        ("Group", TemplateValue::map(groups.collect())?),
-        ("Question", TemplateValue::map(BTreeMap::from(question))?),
-        ("Message", TemplateValue::map(BTreeMap::from(message))?),
-        ("Meta", TemplateValue::map(BTreeMap::from(metadata))?),
-        (
-            "Remote",
-            request.client.ip().to_canonical().to_string().into(),
-        ),
-    ];
-    TemplateValue::map(entries.map(|(key, value)| (key.to_owned(), value)).into())
-}
-
-/// Returns the query's name in the letter case that the client used.
-fn original_case_name(query: &Query<'_>) -> String {
-    let mut text = query.qname.to_string();
-    let mut typed = query.question.iter().copied();
-    let mut labels = Vec::new();
-    while let Some(length) = typed.next().filter(|length| *length > 0) {
-        labels.extend(typed.by_ref().take(usize::from(length)));
-        labels.push(b'.');
-    }
-    // Only letters can differ. A name that contains escapes stays in lower case.
-    if text.len() == labels.len() {
-        text = text
-            .chars()
-            .zip(labels)
-            .map(|(lower, typed)| {
-                if typed.eq_ignore_ascii_case(&u8::try_from(lower).unwrap_or_default()) {
-                    char::from(typed)
-                } else {
-                    lower
-                }
-            })
-            .collect();
-    }
-    text
 }
 
 #[cfg(test)]
