@@ -125,6 +125,10 @@ impl ResponseFilter for LoadBalanceFilter {
     fn orders_addresses(&self) -> bool {
         true
     }
+
+    fn only_rotates(&self) -> bool {
+        self.weights.is_none() && self.prefer.is_empty()
+    }
 }
 
 #[cfg(test)]

@@ -83,6 +83,8 @@ pub struct RuntimeServerBlock {
     needs_request: bool,
     /// Whether the addresses of local names are rotated round-robin.
     rotates_addresses: bool,
+    /// Whether a response filter [only rotates](ResponseFilter::only_rotates).
+    has_rotating_filter: bool,
     /// The maximum size of a UDP response, in octets.
     udp_payload: u16,
     /// The codes of the EDNS options that are passed on to upstreams.
@@ -172,6 +174,10 @@ impl RuntimeServerBlock {
             .response_filters
             .iter()
             .any(|filter| filter.orders_addresses());
+        let has_rotating_filter = parts
+            .response_filters
+            .iter()
+            .any(|filter| filter.only_rotates());
         let udp_limit = parts
             .query_filters
             .iter()
@@ -187,6 +193,7 @@ impl RuntimeServerBlock {
             passed_options,
             needs_request: parts.needs_request(),
             rotates_addresses: !orders_addresses,
+            has_rotating_filter,
             udp_payload: udp_limit.unwrap_or(UDP_PAYLOAD),
             listener_routes: OnceLock::new(),
             access: OnceLock::new(),
@@ -295,7 +302,10 @@ impl RuntimeServerBlock {
     /// or TSIG requirement of the block can affect it.
     pub fn allows_fast_path(&self, request: &DnsRequest<'_>) -> bool {
         let is_affected = self.may_intercept(request)
-            || self.filters_response(request)
+            || self
+                .response_filters()
+                .iter()
+                .any(|filter| !filter.only_rotates() && filter.may_apply(request))
             || self.tsig().is_some_and(|tsig| tsig.requires(request.query));
         !is_affected
     }
@@ -335,6 +345,10 @@ impl RuntimeServerBlock {
 
     pub(crate) fn rotates_addresses(&self) -> bool {
         self.rotates_addresses
+    }
+
+    pub(crate) fn has_rotating_filter(&self) -> bool {
+        self.has_rotating_filter
     }
 
     /// Returns the server identifier for clients that send the NSID option, if one is configured.

@@ -348,11 +348,12 @@ impl<'a> FastPathContext<'a> {
 
         let ParsedQuery { query, qname, .. } = parsed;
         let start = out.len();
+        let rotates = block.rotates_addresses() || block.has_rotating_filter();
         let simple = SimpleStageQuery {
             query,
             qname,
             head: authoritative_header(block),
-            rotation: block.rotates_addresses().then_some(&self.shared.rotation),
+            rotation: rotates.then_some(&self.shared.rotation),
             selects_addresses: block.networks().is_some(),
         };
         block

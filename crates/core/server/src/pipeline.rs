@@ -97,10 +97,10 @@ pub(crate) fn run(mut context: QueryContext<'_>) -> QueryProgress {
 #[inline]
 pub(crate) fn run_forward(context: QueryContext<'_>, resolver: &Resolver) -> QueryProgress {
     let runner = QueryStageRunner::new(&context);
-    if context.block.access().is_none() {
+    if context.block.access().is_none() && !context.block.has_rotating_filter() {
         return runner.forward(resolver, context.out, context.missed);
     }
-    // An upstream may lead to names that access rules protect.
+    // An upstream may lead to names that access rules protect, and only a filter rotates its addresses.
     let runner = runner.with_rewriters(&[]);
     match runner.forward(resolver, context.out, context.missed) {
         Done(mut outcome) => {

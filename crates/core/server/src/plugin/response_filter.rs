@@ -57,4 +57,10 @@ pub trait ResponseFilter: fmt::Debug + Send + Sync {
     fn orders_addresses(&self) -> bool {
         false
     }
+
+    /// Returns whether the filter does nothing but rotate addresses. The fast path does that for local
+    /// answers anyway, and then skips the filter.
+    fn only_rotates(&self) -> bool {
+        false
+    }
 }
