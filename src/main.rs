@@ -2,29 +2,15 @@
 
 use std::process::ExitCode;
 
+use mimalloc::MiMalloc;
+
+/// The allocator of musl has one lock, and maps and unmaps pages for a handful of blocks.
+#[global_allocator]
+static ALLOCATOR: MiMalloc = MiMalloc;
+
 fn main() -> ExitCode {
-    tune_allocator();
+    // By default, freed pages stay resident until a later allocation. An idle server would keep them, and
+    // count them as used when it decides whether an input fits.
+    mimalloc::option_set(mimalloc::sys::mi_option_purge_delay, 0);
     portolan_cli::main(portolan_plugin_list::PLUGINS)
 }
-
-/// Makes the allocator return large blocks to the operating system as soon as they are freed.
-///
-/// glibc does so at first, but raises its threshold with each such block, up to 32 MiB: reading a
-/// hosts file of 100,000 names a few times left three times the memory that the names need. Its
-/// initial threshold of 128 KiB is also larger than any response, so a burst of large responses
-/// left its peak memory allocated. Other C libraries need no tuning.
-fn tune_allocator() {
-    #[cfg(target_env = "gnu")]
-    {
-        #[expect(unsafe_code, reason = "the C library has no safe interface")]
-        // SAFETY: the call changes how memory is obtained from now on, and
-        // there is no other thread yet.
-        let set = unsafe { libc::mallopt(libc::M_MMAP_THRESHOLD, MMAP_THRESHOLD) };
-        debug_assert_eq!(set, 1, "the size is one that glibc takes");
-    }
-}
-
-/// The allocation size, in bytes, from which glibc uses `mmap`. It is above what any ordinary query
-/// needs, because each such block costs two system calls (mallopt(3)).
-#[cfg(target_env = "gnu")]
-const MMAP_THRESHOLD: libc::c_int = 32 * 1024;

@@ -4,6 +4,8 @@
 //! input of any size therefore estimates its cost, and asks a [`MemoryBudget`] first. Code that adds
 //! to something in steps asks a [`GrowthBudget`].
 
+#![forbid(unsafe_code)]
+
 mod budget;
 mod growth;
 mod limit;

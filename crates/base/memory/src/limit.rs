@@ -48,7 +48,6 @@ impl MemoryLimit {
     /// Returns the memory that counts against the limit and that the kernel cannot reclaim. A command
     /// that runs in the server's container shares its cgroup, so this includes other processes.
     pub(crate) fn used_bytes(&self) -> u64 {
-        release_freed_memory();
         let of_group = self.group.as_ref().and_then(|group| {
             let text = fs::read_to_string(group.join("memory.stat")).ok()?;
             field(&text, "anon").or_else(|| field(&text, "total_rss"))
@@ -56,17 +55,6 @@ impl MemoryLimit {
         of_group
             .max(read_kib("/proc/self/status", "RssAnon:"))
             .unwrap_or(0)
-    }
-}
-
-/// Returns freed memory to the kernel. glibc keeps it for the thread that has freed it, so it would count
-/// as used, and other threads could not use it. musl returns it by itself.
-fn release_freed_memory() {
-    #[cfg(target_env = "gnu")]
-    #[expect(unsafe_code, reason = "no crate wraps this call")]
-    // SAFETY: The call has no preconditions, and takes the allocator's locks itself.
-    unsafe {
-        libc::malloc_trim(0);
     }
 }
 
