@@ -3,6 +3,7 @@
 pub(crate) mod encrypted;
 pub(crate) mod generator;
 mod paced;
+mod quic;
 pub(crate) mod spec;
 mod stamped;
 mod stream;

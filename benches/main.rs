@@ -16,6 +16,7 @@ mod dnssec;
 mod instructions;
 mod kubernetes;
 mod load;
+mod loading;
 mod machine;
 mod memory;
 mod names;
@@ -53,7 +54,7 @@ enum ScenarioRunner {
     InTurn(fn(&PortolanBuild, &Options) -> anyhow::Result<()>),
 }
 
-const SCENARIOS: [Scenario; 11] = {
+const SCENARIOS: [Scenario; 12] = {
     use ScenarioRunner::{InTurn, Together};
     [
         Scenario::new("queries", queries::parts, Together(queries::run)),
@@ -62,6 +63,7 @@ const SCENARIOS: [Scenario; 11] = {
             instructions::parts,
             Together(instructions::run),
         ),
+        Scenario::new("loading", loading::parts, InTurn(loading::run)),
         Scenario::new("memory", memory::parts, InTurn(memory::run)),
         Scenario::new("cluster", cluster::parts, InTurn(cluster::run)),
         Scenario::new("console", console::parts, InTurn(console::run)),

@@ -9,6 +9,18 @@ pub(crate) const ZONE: &str = "bench.example.org";
 /// The address of the wildcard record.
 pub(crate) const WILDCARD_ADDRESS: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 1);
 
+/// An alias of the first host.
+pub(crate) const ALIAS: &str = "alias.bench.example.org";
+
+/// A name with four addresses, of which the wildcard's is one.
+pub(crate) const BALANCED: &str = "balanced.bench.example.org";
+
+/// The name of a container.
+pub(crate) const CONTAINER: &str = "web.home.arpa";
+
+/// The number of names on the block list of the home set-up.
+pub(crate) const HOME_LIST_NAMES: u32 = 100_000;
+
 /// A numbered set of equally long host names, each with one address.
 pub(crate) struct NameSet {
     count: u32,
@@ -34,12 +46,13 @@ impl NameSet {
         self.lines(|text, number| writeln!(text, "{} {}", address(number), owner(number)))
     }
 
-    /// Formats the names as a zone file, with an additional wildcard.
+    /// Formats the names as a zone file, with a wildcard, [`ALIAS`] and [`BALANCED`].
     pub(crate) fn zone(&self) -> String {
         let head = format!(
             "$ORIGIN {ZONE}.\n$TTL 3600\n\
              @ SOA ns hostmaster 1 7200 1800 86400 60\n@ NS ns\nns A 127.0.0.1\n\
-             *.wild A {WILDCARD_ADDRESS}\n"
+             *.wild A {WILDCARD_ADDRESS}\nalias CNAME host0000000\n\
+             balanced A {WILDCARD_ADDRESS}\n A 192.0.2.2\n A 192.0.2.3\n A 192.0.2.4\n"
         );
         head + &self
             .lines(|text, number| writeln!(text, "{}. A {}", owner(number), address(number)))
@@ -103,6 +116,15 @@ pub(crate) fn write_listed(octets: &mut Vec<u8>, number: u32, count: u32) {
     write_wire(octets, &listed(spread(number, count)));
 }
 
+/// Writes a name of a household's mix in wire format, in which there are `count` known names.
+pub(crate) fn write_mixed(octets: &mut Vec<u8>, number: u32, count: u32) {
+    match number % 10 {
+        0 => write_wire(octets, CONTAINER),
+        1 | 2 => write_listed(octets, number, HOME_LIST_NAMES),
+        _ => write_known(octets, number, count),
+    }
+}
+
 /// Returns whether `response` ends with its only answer, and that answer is the address of the host
 /// in the question.
 pub(crate) fn has_own_address(response: &[u8]) -> bool {
@@ -144,7 +166,7 @@ fn spread(number: u32, count: u32) -> u32 {
 }
 
 /// Writes a name in wire format.
-fn write_wire(octets: &mut Vec<u8>, name: &str) {
+pub(crate) fn write_wire(octets: &mut Vec<u8>, name: &str) {
     for label in name.split('.') {
         octets.push(u8::try_from(label.len()).unwrap_or(0));
         octets.extend_from_slice(label.as_bytes());

@@ -6,6 +6,7 @@ pub(crate) mod echo;
 pub(crate) mod engine;
 pub(crate) mod etcd;
 pub(crate) mod features;
+mod home;
 mod peers;
 mod portolan;
 pub(crate) mod updates;
@@ -13,9 +14,10 @@ pub(crate) mod updates;
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::time::Duration;
 
-use anyhow::{Context as _, bail};
+use anyhow::{Context as _, bail, ensure};
 use hickory_proto::op::{Message, ResponseCode};
 use hickory_proto::rr::{RData, RecordType};
 use portolan_testkit::client::DnsClient;
@@ -25,6 +27,7 @@ use portolan_testkit::process::{ProcessBuilder, TestProcess, free_port};
 use portolan_testkit::wait::{TEST_TIMEOUT, clock, pause};
 
 use self::churn::ContainerChurn;
+use self::engine::ContainerEngine;
 use self::features::{ForwarderFeature, LOG_FILE};
 pub(crate) use self::peers::{
     COREDNS, DNSDIST, DNSMASQ, ECHO, HICKORY, KNOT, NAMED, NSD, PEERS, RECURSOR, UNBOUND,
@@ -36,6 +39,7 @@ pub(crate) use self::portolan::{
 use crate::load::encrypted::{EncryptedTransport, IDENTITY};
 use crate::machine::CpuAffinity;
 use crate::names::NameSet;
+use crate::options::PortolanBuild;
 use crate::{account, machine};
 
 /// A running server that is measured. It is killed when dropped.
@@ -50,6 +54,8 @@ pub(crate) struct MeasuredServer {
     pub(crate) http: SocketAddr,
     /// The engine that changes containers while the server is under load, if it has one.
     pub(crate) churn: Option<ContainerChurn>,
+    /// The engine of its containers, if it has one that does not change.
+    _engine: Option<ContainerEngine>,
 }
 
 /// A builder for a [`MeasuredServer`].
@@ -76,6 +82,8 @@ pub(crate) struct ServerPlacement {
     pub(crate) workers: u32,
     /// The encrypted transport to offer in addition to plain DNS, with `cert.pem` and `key.pem`.
     pub(crate) encryption: Option<EncryptedTransport>,
+    /// Whether a server of a zone rotates the addresses of a name.
+    pub(crate) rotates: bool,
     /// The feature to add to the configuration of a forwarder.
     pub(crate) feature: Option<ForwarderFeature>,
     /// The connections over which a forwarder asks its upstream, unless it uses UDP.
@@ -97,6 +105,10 @@ pub(crate) enum ServerRole<'a> {
     Local(&'a NameSet),
     /// Serves these names from a zone file, if the server reads such files.
     Zone(&'a NameSet),
+    /// Like `Zone`, and allows transfers.
+    Primary(&'a NameSet),
+    /// Transfers the zone from this port, and keeps it only in memory.
+    Secondary(u16),
     /// Forwards to this port and caches at most this many answers. The caches of Unbound and BIND
     /// cannot be disabled.
     Forwarder(u16, u32),
@@ -190,10 +202,23 @@ impl MeasuredServer {
         Ok(())
     }
 
+    /// Runs a command of Portolan, which must succeed.
+    fn command(&self, build: &PortolanBuild, line: &str) -> anyhow::Result<()> {
+        let output = Command::new(&build.path)
+            .args(line.split(' '))
+            .args(["--at", &format!("portolan/{}", self.address.port())])
+            .output()?;
+        ensure!(output.status.success(), "{line}: {output:?}");
+        Ok(())
+    }
+
     /// Gives a server that records queries the time to finish, so that this work is counted.
     pub(crate) fn await_deferred_work(&self) {
         if let Some(
-            ForwarderFeature::Log | ForwarderFeature::QueryHistory | ForwarderFeature::Household,
+            ForwarderFeature::Log
+            | ForwarderFeature::QueryHistory
+            | ForwarderFeature::Household
+            | ForwarderFeature::Home,
         ) = self.feature
         {
             pause(DEFERRED_WORK_TIME);
@@ -273,6 +298,7 @@ impl ServerCommand {
             feature: self.placement.feature,
             http: self.http,
             churn: None,
+            _engine: None,
         })
     }
 }
@@ -285,6 +311,7 @@ impl ServerPlacement {
             v6: false,
             workers: 1,
             encryption: None,
+            rotates: false,
             feature: None,
             upstream_transport: None,
         }

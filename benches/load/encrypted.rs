@@ -37,6 +37,8 @@ pub(crate) enum EncryptedTransport {
     Tls,
     /// DNS over HTTPS.
     Https,
+    /// DNS over QUIC.
+    Quic,
 }
 
 /// Returns the encrypted address of the server at `plain`. The port is outside the ranges that
@@ -53,20 +55,9 @@ pub(crate) fn run_load(
     queries: &mut QueryGenerator,
     length: Duration,
 ) -> anyhow::Result<LoadResults> {
-    let mut roots = RootCertStore::empty();
-    roots.add(CertificateDer::from_pem_slice(
-        IDENTITY.certificate.as_bytes(),
-    )?)?;
-    let mut config = ClientConfig::builder_with_provider(portolan_testkit::tls::crypto_provider())
-        .with_safe_default_protocol_versions()?
-        .with_root_certificates(roots)
-        .with_no_client_auth();
-    config
-        .alpn_protocols
-        .extend((encryption == EncryptedTransport::Https).then(|| b"h2".to_vec()));
-    let config = Arc::new(config);
+    let config = client_config((encryption == EncryptedTransport::Https).then_some("h2"))?;
     let mut connections = Vec::new();
-    for _ in 0..10 {
+    for _ in 0..CONNECTIONS {
         let mut connection = EncryptedConnection::open(address(plain), &config, encryption)?;
         connection.send(queries)?;
         connections.push(connection);
@@ -81,6 +72,20 @@ pub(crate) fn run_load(
     }
     counts.duration = start.elapsed();
     Ok(counts)
+}
+
+/// Returns the configuration of a client that trusts [`IDENTITY`], and offers `protocol` through ALPN.
+pub(super) fn client_config(protocol: Option<&str>) -> anyhow::Result<Arc<ClientConfig>> {
+    let mut roots = RootCertStore::empty();
+    roots.add(CertificateDer::from_pem_slice(
+        IDENTITY.certificate.as_bytes(),
+    )?)?;
+    let mut config = ClientConfig::builder_with_provider(portolan_testkit::tls::crypto_provider())
+        .with_safe_default_protocol_versions()?
+        .with_root_certificates(roots)
+        .with_no_client_auth();
+    config.alpn_protocols.extend(protocol.map(Vec::from));
+    Ok(Arc::new(config))
 }
 
 /// Performs full handshakes back to back for a second or two.
@@ -173,8 +178,10 @@ fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> anyhow::Result<Vec
     Ok([&head[..], &stream.to_be_bytes(), payload].concat())
 }
 
+pub(super) const CONNECTIONS: usize = 10;
+
 /// The minimum duration of a round, so that the ten handshakes are negligible.
-const SHORTEST: Duration = Duration::from_secs(1);
+pub(super) const SHORTEST: Duration = Duration::from_secs(1);
 
 /// The HTTP/2 client connection preface.
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";

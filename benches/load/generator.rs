@@ -13,8 +13,9 @@ use anyhow::Context as _;
 use nix::sys::socket::{ControlMessage, MsgFlags, MultiHeaders, recvmmsg, sendmsg};
 use portolan_testkit::wait::clock;
 
+use super::encrypted::EncryptedTransport;
 use super::spec::{LoadResults, LoadShape, LoadSpec, NameSelection};
-use super::{NXDOMAIN, QUERY_TIMEOUT, encrypted, paced, stamped, stream};
+use super::{NXDOMAIN, QUERY_TIMEOUT, encrypted, paced, quic, stamped, stream};
 use crate::names;
 
 /// A generator of queries, which it writes back to back into a buffer. The queries of a burst must
@@ -40,6 +41,12 @@ pub(super) fn run(run: &LoadSpec) -> anyhow::Result<LoadResults> {
         LoadShape::Sockets(count) => (count, 1),
         LoadShape::Few => (8, BURST),
         LoadShape::Paced(_) | LoadShape::Stamped(_) => (8, 0),
+        LoadShape::Connections => {
+            return stream::connect_for_each(run.server, &mut queries, length);
+        }
+        LoadShape::Encrypted(EncryptedTransport::Quic) => {
+            return quic::run_load(run.server, &mut queries, length);
+        }
         LoadShape::Encrypted(encryption) => {
             return encrypted::run_load(run.server, encryption, &mut queries, length);
         }
@@ -164,7 +171,10 @@ impl QueryGenerator {
             NameSelection::Known(count)
             | NameSelection::Verified(count)
             | NameSelection::Absent(count)
+            | NameSelection::Translated(count)
             | NameSelection::Listed(count) => counts.good + counts.bad >= count,
+            NameSelection::Mixed(count) => counts.good + counts.bad >= 2 * count,
+            NameSelection::Only(_) => counts.good + counts.bad > 0,
             NameSelection::Unknown(_) => false,
         }
     }
@@ -174,8 +184,13 @@ impl QueryGenerator {
     pub(crate) fn is_expected(&self, response: &[u8]) -> bool {
         let expected = match self.selection {
             NameSelection::Verified(_) if !names::has_own_address(response) => return false,
-            NameSelection::Known(_) | NameSelection::Verified(_) | NameSelection::Unknown(_) => 0,
+            NameSelection::Translated(_) | NameSelection::Mixed(_)
+                if response.get(6..8) == Some(&[0, 0]) =>
+            {
+                return false;
+            }
             NameSelection::Absent(_) | NameSelection::Listed(_) => NXDOMAIN,
+            _ => 0,
         };
         matches!(response, [_, _, flags, code, ..] if flags & 0x80 != 0 && code & 0x0f == expected)
     }
@@ -218,7 +233,11 @@ impl QueryGenerator {
         let header = [i0, i1, 1, 0, 0, 1, 0, 0, 0, 0, 0, u8::from(self.edns)];
         self.octets.extend_from_slice(&header);
         match self.selection {
-            NameSelection::Known(count) | NameSelection::Verified(count) => {
+            NameSelection::Only(name) => names::write_wire(&mut self.octets, name),
+            NameSelection::Mixed(count) => names::write_mixed(&mut self.octets, self.next, count),
+            NameSelection::Known(count)
+            | NameSelection::Verified(count)
+            | NameSelection::Translated(count) => {
                 names::write_known(&mut self.octets, self.next, count);
             }
             NameSelection::Unknown(round) => {
@@ -227,7 +246,11 @@ impl QueryGenerator {
             NameSelection::Absent(count) => names::write_absent(&mut self.octets, self.next, count),
             NameSelection::Listed(count) => names::write_listed(&mut self.octets, self.next, count),
         }
-        self.octets.extend_from_slice(&[0, 1, 0, 1]);
+        let rtype = match self.selection {
+            NameSelection::Translated(_) => 28,
+            _ => 1,
+        };
+        self.octets.extend_from_slice(&[0, rtype, 0, 1]);
         if self.edns {
             self.octets.extend_from_slice(OPT);
         }

@@ -16,6 +16,8 @@ pub(crate) enum LoadShape {
     Few,
     /// 32 TCP connections with one query outstanding each.
     Tcp,
+    /// A new TCP connection for each query, one at a time.
+    Connections,
     /// 10 encrypted connections with one query outstanding each.
     Encrypted(EncryptedTransport),
     /// Back-to-back TLS handshakes without queries.
@@ -39,6 +41,12 @@ pub(crate) enum NameSelection {
     Absent(u32),
     /// This many names of the block list.
     Listed(u32),
+    /// This one name.
+    Only(&'static str),
+    /// Like `Known`, with queries for AAAA records. Each response must have one.
+    Translated(u32),
+    /// Of ten queries, seven are for this many known names, two for the block list and one for a container.
+    Mixed(u32),
 }
 
 /// The parameters of one run of the load generator.

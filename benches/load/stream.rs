@@ -41,6 +41,26 @@ pub(crate) fn run_load(
     Ok(counts)
 }
 
+/// Opens a connection for each query, for the duration `length`.
+pub(crate) fn connect_for_each(
+    server: SocketAddr,
+    queries: &mut QueryGenerator,
+    length: Duration,
+) -> anyhow::Result<LoadResults> {
+    let mut counts = LoadResults::default();
+    let mut frame = Vec::new();
+    let mut buffer = [0; 1500];
+    let start = clock();
+    while start.elapsed() < length {
+        let mut stream = TcpStream::connect(server)?;
+        stream.set_read_timeout(Some(READ_TIMEOUT))?;
+        send(&mut stream, queries, &mut frame)?;
+        counts.add(queries, receive(&mut stream, &mut buffer)?);
+    }
+    counts.duration = start.elapsed();
+    Ok(counts)
+}
+
 /// Receives a response, with one system call if it arrives in one piece.
 fn receive<'a>(stream: &mut TcpStream, buffer: &'a mut [u8; 1500]) -> anyhow::Result<&'a [u8]> {
     let mut filled = 0;

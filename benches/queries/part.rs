@@ -56,6 +56,24 @@ pub(crate) enum QueryPart {
     Tls,
     /// Cached names over HTTPS.
     Https,
+    /// The home set-up, with new names one at a time.
+    HomeMiss,
+    /// The home set-up, with cached, blocked and local names.
+    HomeMix,
+    /// Names from a zone file over QUIC.
+    Quic,
+    /// Local names, with a TCP connection for each query.
+    Connections,
+    /// An alias among the custom records.
+    Alias,
+    /// Names below a wildcard among the custom records.
+    Wildcard,
+    /// A name of a zone whose addresses rotate.
+    LoadBalance,
+    /// IPv6 addresses that are made from cached IPv4 addresses.
+    Dns64,
+    /// Addresses that are made from a match of a regular expression.
+    Template,
     /// Full TLS handshakes with a P-256 key.
     Handshake,
     /// Latency at half of a server's capacity.
@@ -72,7 +90,7 @@ pub(crate) enum Concurrency {
 }
 
 impl QueryPart {
-    pub(crate) const ALL: [Self; 30] = [
+    pub(crate) const ALL: [Self; 39] = [
         Self::Many,
         Self::Few,
         Self::Edns,
@@ -100,6 +118,15 @@ impl QueryPart {
         Self::HouseholdMiss,
         Self::Tls,
         Self::Https,
+        Self::HomeMiss,
+        Self::HomeMix,
+        Self::Quic,
+        Self::Connections,
+        Self::Alias,
+        Self::Wildcard,
+        Self::LoadBalance,
+        Self::Dns64,
+        Self::Template,
         Self::Handshake,
         Self::Latency,
         Self::Churn,
@@ -135,6 +162,15 @@ impl QueryPart {
             Self::HouseholdMiss => "household-miss",
             Self::Tls => "tls",
             Self::Https => "https",
+            Self::HomeMiss => "home-miss",
+            Self::HomeMix => "home-mix",
+            Self::Quic => "quic",
+            Self::Connections => "connections",
+            Self::Alias => "alias",
+            Self::Wildcard => "wildcard",
+            Self::LoadBalance => "loadbalance",
+            Self::Dns64 => "dns64",
+            Self::Template => "template",
             Self::Handshake => "handshake",
             Self::Latency => "latency",
             Self::Churn => "churn",
@@ -183,6 +219,15 @@ impl QueryPart {
             Self::HouseholdMiss => "forwarded names in a full household, no cache",
             Self::Tls => "names in the cache over TLS, 10 connections",
             Self::Https => "names in the cache over HTTPS, 10 connections",
+            Self::HomeMiss => "the home set-up, names forwarded over TLS, one at a time",
+            Self::HomeMix => "the home set-up, cached, blocked and local names",
+            Self::Quic => "answers from a zone file over QUIC, 10 connections",
+            Self::Connections => "local names, a TCP connection for each query",
+            Self::Alias => "a custom alias of a local name",
+            Self::Wildcard => "names below a custom wildcard",
+            Self::LoadBalance => "four addresses of a zone in rotation",
+            Self::Dns64 => "addresses that dns64 makes from cached ones",
+            Self::Template => "addresses that a template makes from the name",
             Self::Handshake => "full TLS handshakes with P-256, in place of queries",
             Self::Latency => "local names, an open loop that takes half of the server's core",
             Self::Churn => {
@@ -194,7 +239,17 @@ impl QueryPart {
     /// Returns the name of the server that ratios refer to.
     pub(crate) fn peer(self) -> &'static str {
         match self {
-            Self::Tcp | Self::Zone | Self::Nxdomain => servers::KNOT,
+            Self::Tcp
+            | Self::Zone
+            | Self::Nxdomain
+            | Self::Connections
+            | Self::Alias
+            | Self::Wildcard
+            | Self::Quic
+            | Self::LoadBalance => servers::KNOT,
+            Self::HomeMiss | Self::HomeMix => "dnsdist, home",
+            Self::Dns64 => "unbound, dns64",
+            Self::Template => "dnsdist, template",
             Self::CacheHit
             | Self::CacheMiss
             | Self::StreamMiss(..)
@@ -225,7 +280,11 @@ impl QueryPart {
     pub(crate) fn has_new_names(self) -> bool {
         matches!(
             self,
-            Self::CacheMiss | Self::StreamMiss(..) | Self::HouseholdMiss
+            Self::CacheMiss
+                | Self::StreamMiss(..)
+                | Self::HouseholdMiss
+                | Self::HomeMiss
+                | Self::Wildcard
         )
     }
 
@@ -233,6 +292,7 @@ impl QueryPart {
     pub(crate) fn upstream_transport(self) -> Option<UpstreamTransport> {
         match self {
             Self::StreamMiss(transport, _) => Some(transport),
+            Self::HomeMiss | Self::HomeMix => Some(UpstreamTransport::Tls),
             _ => None,
         }
     }
@@ -251,6 +311,8 @@ impl QueryPart {
     pub(crate) fn names(self, requested: u32) -> NameSet {
         NameSet::new(match self {
             Self::Large | Self::Churn => MANY_NAMES,
+            // The cache of the home set-up has its default size.
+            Self::HomeMix => requested / 5,
             _ => requested,
         })
     }
@@ -261,7 +323,7 @@ impl QueryPart {
             // Slow responses are rare, and there is only one server to measure.
             Self::Churn => requested * 3,
             // Each round takes a second or two.
-            Self::Tls | Self::Https | Self::Handshake => requested.div_ceil(5),
+            Self::Tls | Self::Https | Self::Quic | Self::Handshake => requested.div_ceil(5),
             _ => requested,
         }
     }
@@ -271,6 +333,7 @@ impl QueryPart {
         match self {
             Self::Tls | Self::Handshake => Some(EncryptedTransport::Tls),
             Self::Https => Some(EncryptedTransport::Https),
+            Self::Quic => Some(EncryptedTransport::Quic),
             _ => None,
         }
     }
@@ -283,6 +346,9 @@ impl QueryPart {
             Self::StreamMiss(_, concurrency) => LoadShape::Sockets(concurrency as usize),
             Self::Tls => LoadShape::Encrypted(EncryptedTransport::Tls),
             Self::Https => LoadShape::Encrypted(EncryptedTransport::Https),
+            Self::Quic => LoadShape::Encrypted(EncryptedTransport::Quic),
+            Self::HomeMiss => LoadShape::Sockets(1),
+            Self::Connections => LoadShape::Connections,
             Self::Handshake => LoadShape::Handshakes,
             Self::Latency => LoadShape::Paced(pause),
             Self::Churn => LoadShape::Stamped(pause),
@@ -295,16 +361,21 @@ impl QueryPart {
         match self {
             _ if self.has_new_names() => NameSelection::Unknown(round),
             Self::Nxdomain => NameSelection::Absent(names.count()),
+            Self::HomeMix => NameSelection::Mixed(names.count()),
+            Self::Alias => NameSelection::Only(names::ALIAS),
+            Self::LoadBalance => NameSelection::Only(names::BALANCED),
+            Self::Dns64 => NameSelection::Translated(names.count()),
             _ => NameSelection::Known(names.count()),
         }
     }
 
     /// Returns a name that the servers resolve, and its address.
     pub(crate) fn sample(self, names: &NameSet) -> (String, Ipv4Addr) {
-        if self.has_new_names() {
-            (names::below_wildcard(9_999, 0), names::WILDCARD_ADDRESS)
-        } else {
-            names.sample()
+        match self {
+            _ if self.has_new_names() => (names::below_wildcard(9_999, 0), names::WILDCARD_ADDRESS),
+            Self::Alias => (names::ALIAS.to_owned(), names::address(0)),
+            Self::Template => (names::owner(1), names::address(1)),
+            _ => names.sample(),
         }
     }
 }

@@ -246,7 +246,7 @@ fn warm_up(
     let run = LoadSpec {
         server: server.address,
         shape: match part {
-            QueryPart::Tcp | QueryPart::StreamMiss(..) => part.shape(PAUSE),
+            QueryPart::Tcp | QueryPart::StreamMiss(..) | QueryPart::HomeMiss => part.shape(PAUSE),
             _ => LoadShape::Many,
         },
         selection: part.selection(names, 0),

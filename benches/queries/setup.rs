@@ -37,7 +37,13 @@ impl QueryPart {
         }
         let (upstreams, upstream_port) = self.start_upstreams(names)?;
         let mut servers = Vec::new();
-        for (name, feature) in [(PORTOLAN, None)].into_iter().chain(forwarders) {
+        // In these parts, every server has the feature.
+        let needs_feature = matches!(
+            self,
+            Self::HomeMiss | Self::HomeMix | Self::Dns64 | Self::Template
+        );
+        let bare = (!needs_feature).then_some((PORTOLAN, None));
+        for (name, feature) in bare.into_iter().chain(forwarders) {
             let cache_size = self.cache_size(name, names, options);
             let role = ServerRole::Forwarder(upstream_port, cache_size);
             let placement = ServerPlacement {
@@ -94,7 +100,7 @@ impl QueryPart {
             (Self::HouseholdMiss, _) => 0,
             // These caches must not fill. dnsdist would then store nothing, and dnsmasq would
             // search its whole cache for expired names before each eviction.
-            (Self::CacheMiss | Self::StreamMiss(..), DNSDIST | DNSMASQ) => {
+            (Self::CacheMiss | Self::StreamMiss(..) | Self::HomeMiss, DNSDIST | DNSMASQ) => {
                 let rounds = options.rounds.unwrap_or(ROUNDS);
                 let milliseconds = options.milliseconds.unwrap_or(MILLISECONDS);
                 MAX_MISSES_PER_MILLISECOND
@@ -119,6 +125,11 @@ impl QueryPart {
                 None,
             ),
             Self::StreamMiss(UpstreamTransport::Https, _) => alike(&[DNSDIST], None),
+            Self::HomeMiss | Self::HomeMix => {
+                alike(&[PORTOLAN, UNBOUND, DNSDIST], Some(ForwarderFeature::Home))
+            }
+            Self::Dns64 => alike(&[PORTOLAN, UNBOUND], Some(ForwarderFeature::Dns64)),
+            Self::Template => alike(&[PORTOLAN, DNSDIST], Some(ForwarderFeature::Template)),
             Self::StreamMiss(..) | Self::Tls | Self::Https | Self::Handshake => {
                 alike(&[UNBOUND, DNSDIST], None)
             }
@@ -157,7 +168,7 @@ impl QueryPart {
         options: &Options,
     ) -> anyhow::Result<ScenarioSetup> {
         let role = match self {
-            Self::Zone | Self::Nxdomain => ServerRole::Zone(names),
+            Self::Zone | Self::Nxdomain | Self::LoadBalance | Self::Quic => ServerRole::Zone(names),
             _ => ServerRole::Local(names),
         };
         let (core, client, workers) = match self {
@@ -168,12 +179,15 @@ impl QueryPart {
         let placement = ServerPlacement {
             v6: self == Self::V6,
             workers,
+            encryption: self.encryption(),
+            rotates: self == Self::LoadBalance,
             ..ServerPlacement::on(core)
         };
         let variants: &[_] = match self {
             Self::Many => &[PortolanVariant::Default, PortolanVariant::NoMetrics],
             Self::Few => &[PortolanVariant::Default, PortolanVariant::NoSegments],
             Self::Churn => &[PortolanVariant::Churn],
+            Self::Alias | Self::Wildcard => &[PortolanVariant::CustomRecords],
             _ => &[PortolanVariant::Default],
         };
         let mut servers = Vec::new();
@@ -208,6 +222,14 @@ impl QueryPart {
     fn has_local_peer(self, name: &str) -> bool {
         match name {
             _ if self == Self::Churn => false,
+            _ if matches!(
+                self,
+                Self::Alias | Self::Wildcard | Self::LoadBalance | Self::Quic
+            ) =>
+            {
+                name == KNOT
+            }
+            _ if self == Self::Connections => [KNOT, NSD, UNBOUND].contains(&name),
             USUAL_COREDNS => self == Self::Many,
             // The time that hickory takes to deny a name grows with the size of the zone.
             HICKORY => self != Self::Nxdomain,

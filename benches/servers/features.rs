@@ -1,11 +1,12 @@
 //! The features that a caching forwarder is measured with, in the configuration language of each
-//! server. No rule, zone or list matches the cached names.
+//! server. Only those of `dns64` and `template` apply to the cached names.
 
 use std::net::SocketAddr;
 
 use serde_json::json;
 
-use crate::names;
+use super::engine::HOST_ADDRESS;
+use crate::names::{self, CONTAINER, HOME_LIST_NAMES, ZONE};
 
 /// A feature that is added to the configuration of a caching forwarder.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,6 +32,12 @@ pub(crate) enum ForwarderFeature {
     /// A list of [`HOUSEHOLD_NAMES`] names, the query history, [`service_catalog`] and
     /// [`household_commands`].
     Household,
+    /// The Corefile of `deploy/home`, with a block list and a container. Peers get the list and the name.
+    Home,
+    /// IPv6 addresses that are made from IPv4 addresses.
+    Dns64,
+    /// Addresses that are made from a part of the name.
+    Template,
 }
 
 impl ForwarderFeature {
@@ -47,6 +54,9 @@ impl ForwarderFeature {
             Self::DenyForAll => "deny for all",
             Self::DenyForNamedClients => "deny by client name",
             Self::Household => "household",
+            Self::Home => "home",
+            Self::Dns64 => "dns64",
+            Self::Template => "template",
         }
     }
 
@@ -59,7 +69,12 @@ impl ForwarderFeature {
             Self::ForwardLines(count) => lines(count, |number| {
                 format!("forward {} 127.0.0.1:{upstream}", names::listed(number))
             }),
-            Self::ForwardBlocks(_) => String::new(),
+            Self::ForwardBlocks(_) | Self::Home => String::new(),
+            Self::Dns64 => "dns64 {\n allow_ipv4\n}\n".to_owned(),
+            Self::Template => format!(
+                "template IN A {ZONE} {{\n match ^host[0-9]*([0-9])[.]bench[.]example[.]org[.]$\n \
+                 answer \"{{{{ .Name }}}} 60 IN A 10.0.0.{{{{ index .Match 1 }}}}\"\n}}\n"
+            ),
             // The other servers block with NXDOMAIN too.
             Self::Blocklist(_) => {
                 format!("blocklist {LIST_FILE} {{\n block_response nxdomain\n}}\n")
@@ -116,6 +131,35 @@ impl ForwarderFeature {
                 });
                 format!("server:\n{zones}")
             }
+            Self::Home => {
+                let zones = lines(HOME_LIST_NAMES, |number| {
+                    format!("  local-zone: {} always_null", names::listed(number))
+                });
+                format!("server:\n  local-data: \"{CONTAINER} A {HOST_ADDRESS}\"\n{zones}")
+            }
+            Self::Dns64 => "server:\n  module-config: \"dns64 iterator\"\n".to_owned(),
+            _ => String::new(),
+        }
+    }
+
+    /// Returns the statements for the configuration file of dnsdist. It has no DNS64.
+    pub(crate) fn for_dnsdist(self) -> String {
+        match self {
+            Self::Home => {
+                let listed = lines(HOME_LIST_NAMES, names::listed);
+                format!(
+                    "listed = newSuffixMatchNode()\n\
+                     for name in string.gmatch([[{listed}]], '%S+') do listed:add(name) end\n\
+                     addAction(SuffixMatchNodeRule(listed), SpoofAction('0.0.0.0'))\n\
+                     addAction(QNameRule('{CONTAINER}'), SpoofAction('{HOST_ADDRESS}'))\n"
+                )
+            }
+            Self::Template => "addAction(QTypeRule(DNSQType.A), LuaAction(function(query)\n\
+                 local digit = query.qname:toString():match('^host%d*(%d)%.bench%.example%.org%.$')\n\
+                 if digit then return DNSAction.Spoof, '10.0.0.' .. digit end\n\
+                 return DNSAction.None\n\
+                 end))\n"
+                .to_owned(),
             _ => String::new(),
         }
     }

@@ -36,14 +36,29 @@ pub(crate) fn start_peer(
     role: ServerRole<'_>,
     placement: ServerPlacement,
 ) -> anyhow::Result<MeasuredServer> {
-    use ServerRole::{Forwarder, Local, Zone};
+    use ServerRole::{Forwarder, Local, Primary, Secondary, Zone};
     let command = match (name, role) {
-        (COREDNS | USUAL_COREDNS, _) => coredns(name, role, placement),
         (DNSDIST, Forwarder(upstream, cache_size)) => dnsdist(upstream, cache_size, placement),
+        (KNOT, Local(names) | Zone(names)) => knot(names, KNOT_WITHOUT_JOURNAL, "", placement),
+        (KNOT, Primary(names)) => {
+            let acl = "acl:\n- id: local\n  address: 127.0.0.1\n  action: transfer\n";
+            knot(
+                names,
+                &format!("{KNOT_WITHOUT_JOURNAL}  acl: local\n"),
+                acl,
+                placement,
+            )
+        }
+        (KNOT, Secondary(primary)) => {
+            let remote = format!("remote:\n- id: primary\n  address: 127.0.0.1@{primary}\n");
+            let settings =
+                format!("{KNOT_WITHOUT_JOURNAL}  zonefile-load: none\n  master: primary\n");
+            knot(&NameSet::new(0), &settings, &remote, placement)
+        }
+        (COREDNS | USUAL_COREDNS, _) => coredns(name, role, placement),
         (DNSMASQ, _) => dnsmasq(role, placement),
         (ECHO, _) => return echo::start(placement),
         (HICKORY, _) => hickory(role, placement),
-        (KNOT, Local(names) | Zone(names)) => knot(names, KNOT_WITHOUT_JOURNAL, "", placement),
         (NAMED, _) => named_in_role(role, placement),
         (NSD, Local(names) | Zone(names)) => nsd(names, placement),
         (RECURSOR, Forwarder(upstream, cache_size)) => recursor(upstream, cache_size, placement),
@@ -69,6 +84,7 @@ fn coredns(
             command.file("zone.txt", &names.zone()),
             format!("file zone.txt {ZONE}"),
         ),
+        ServerRole::Primary(_) | ServerRole::Secondary(_) => bail!(NO_TRANSFERS),
         ServerRole::Forwarder(upstream, cache_size) => (
             command,
             forwarding_directives(upstream, cache_size, placement)
@@ -100,6 +116,7 @@ fn dnsmasq(role: ServerRole<'_>, placement: ServerPlacement) -> anyhow::Result<S
             command.file("hosts.txt", &names.hosts()),
             "-C /dev/null --addn-hosts=\"$PWD/hosts.txt\" --local-ttl=60".to_owned(),
         ),
+        ServerRole::Primary(_) | ServerRole::Secondary(_) => bail!(NO_TRANSFERS),
         ServerRole::Forwarder(upstream, cache_size) => (
             command.file(
                 "dnsmasq.conf",
@@ -132,8 +149,20 @@ pub(super) fn knot(
     let command = ServerCommand::outside(KNOT, "knotd", placement)?.arguments("-c knot.conf");
     let (ip, port) = command.endpoint();
     let workers = placement.workers;
+    let quic = match placement.encryption {
+        Some(EncryptedTransport::Quic) => {
+            let port = encrypted::address(command.address).port();
+            format!(
+                "  listen-quic: {ip}@{port}\n  cert-file: {OWN_DIRECTORY}/cert.pem\n  \
+                 key-file: {OWN_DIRECTORY}/key.pem\n"
+            )
+        }
+        _ => String::new(),
+    };
+    let rotation = if placement.rotates { "on" } else { "off" };
     let configuration = format!(
-        "server:\n  rundir: .\n  listen: {ip}@{port}\n  udp-workers: {workers}\n  tcp-workers: 1\n  \
+        "server:\n{quic}  answer-rotation: {rotation}\n  \
+         rundir: .\n  listen: {ip}@{port}\n  udp-workers: {workers}\n  tcp-workers: 1\n  \
          background-workers: 1\nlog:\n- target: stderr\n  any: warning\ndatabase:\n  storage: .\n\
          {sections}zone:\n- domain: {ZONE}\n  storage: .\n  file: zone.txt\n{zone_settings}"
     );
@@ -176,6 +205,7 @@ fn unbound(role: ServerRole<'_>, placement: ServerPlacement) -> anyhow::Result<S
         ServerRole::Local(names) | ServerRole::Zone(names) => {
             format!("  local-zone: \"{ZONE}.\" static\n{}", names.local_data())
         }
+        ServerRole::Primary(_) | ServerRole::Secondary(_) => bail!(NO_TRANSFERS),
         ServerRole::Forwarder(upstream, _) => format!(
             "{transport}  do-not-query-localhost: no\n  outgoing-range: 4096\n  \
              num-queries-per-thread: 4096\n  msg-cache-size: 128m\n  rrset-cache-size: 256m\n\
@@ -188,6 +218,7 @@ fn unbound(role: ServerRole<'_>, placement: ServerPlacement) -> anyhow::Result<S
         let kind = match encryption {
             EncryptedTransport::Tls => "tls",
             EncryptedTransport::Https => "https",
+            EncryptedTransport::Quic => "quic",
         };
         format!(
             "  interface: {ip}@{port}\n  {kind}-port: {port}\n  tls-service-pem: cert.pem\n  \
@@ -216,6 +247,7 @@ fn named_in_role(
             let zone = format!("zone \"{ZONE}\" {{ type primary; file \"zone.txt\"; }};");
             Ok(named("recursion no;", &zone, placement)?.file("zone.txt", &names.zone()))
         }
+        ServerRole::Primary(_) | ServerRole::Secondary(_) => bail!(NO_TRANSFERS),
         ServerRole::Forwarder(upstream, _) => {
             let options = format!(
                 "recursion yes; forward only; recursive-clients 20000; \
@@ -266,7 +298,9 @@ fn dnsdist(
         None => String::new(),
         Some(EncryptedTransport::Tls) => format!("addTLSLocal('{other}', 'cert.pem', 'key.pem')"),
         Some(EncryptedTransport::Https) => format!("addDOHLocal('{other}', 'cert.pem', 'key.pem')"),
+        Some(EncryptedTransport::Quic) => bail!("Debian builds dnsdist without QUIC"),
     };
+    let feature = placement.feature_text(ForwarderFeature::for_dnsdist);
     let verified =
         format!("maxInFlight=1000, tls='openssl', subjectName='{ZONE}', caStore='cert.pem'");
     let transport = match placement.upstream_transport {
@@ -282,7 +316,8 @@ fn dnsdist(
     };
     let configuration = format!(
         "{DNSDIST_SETTINGS}{threads}setLocal('{address}')\n\
-         newServer{{address='127.0.0.1:{upstream}', {transport}, healthCheckMode='up'}}\n{cache}{tls}"
+         newServer{{address='127.0.0.1:{upstream}', {transport}, healthCheckMode='up'}}\n\
+         {cache}{feature}{tls}"
     );
     let command = command.arguments("--supervised --disable-syslog -C dnsdist.conf");
     Ok(command.file("dnsdist.conf", &configuration))
@@ -320,6 +355,7 @@ fn hickory(role: ServerRole<'_>, placement: ServerPlacement) -> anyhow::Result<S
             command.file("zone.txt", &names.zone()),
             format!("zone = '{ZONE}'\nzone_type = 'Primary'\nfile = 'zone.txt'\n"),
         ),
+        ServerRole::Primary(_) | ServerRole::Secondary(_) => bail!(NO_TRANSFERS),
         ServerRole::Forwarder(upstream, cache_size) => (
             command,
             format!(
@@ -351,3 +387,8 @@ const DNSDIST_SETTINGS: &str = "\
     setSecurityPollSuffix('')\n";
 
 const KNOT_WITHOUT_JOURNAL: &str = "  journal-content: none\n  zonefile-sync: -1\n";
+
+const NO_TRANSFERS: &str = "only Knot DNS takes part in transfers";
+
+/// The working directory of a server. Knot DNS would look for a relative certificate in `/etc/knot`.
+const OWN_DIRECTORY: &str = "/proc/self/cwd";

@@ -1,16 +1,14 @@
 //! Portolan as a measured server.
 
-use std::process::Command;
-
 use super::churn::ContainerChurn;
 use super::features::{
     ForwarderFeature, HOUSEHOLD_NAMES, LIST_FILE, SERVICES_FILE, block_list, household_commands,
     service_catalog, service_name,
 };
-use super::{MeasuredServer, ServerCommand, ServerPlacement, ServerRole, UpstreamTransport};
+use super::{MeasuredServer, ServerCommand, ServerPlacement, ServerRole, UpstreamTransport, home};
 use crate::load::encrypted::{self, EncryptedTransport};
 use crate::machine::CpuAffinity;
-use crate::names::ZONE;
+use crate::names::{self, ALIAS, WILDCARD_ADDRESS, ZONE};
 use crate::options::PortolanBuild;
 
 /// A configuration variant of Portolan in the comparison of queries.
@@ -24,6 +22,8 @@ pub(crate) enum PortolanVariant {
     NoSegments,
     /// With a fake engine for container churn.
     Churn,
+    /// With the alias and the wildcard of the zone as custom records.
+    CustomRecords,
 }
 
 impl ServerCommand {
@@ -64,8 +64,15 @@ pub(crate) fn start_portolan(
     placement: ServerPlacement,
     variant: PortolanVariant,
 ) -> anyhow::Result<MeasuredServer> {
+    if let (ServerRole::Forwarder(upstream, _), Some(ForwarderFeature::Home)) =
+        (role, placement.feature)
+    {
+        return home::start(build, upstream, placement);
+    }
     let (name, segmentation) = match variant {
-        PortolanVariant::Default | PortolanVariant::Churn => (PORTOLAN, "on"),
+        PortolanVariant::Default | PortolanVariant::Churn | PortolanVariant::CustomRecords => {
+            (PORTOLAN, "on")
+        }
         PortolanVariant::NoMetrics => (NO_METRICS, "on"),
         PortolanVariant::NoSegments => (NO_SEGMENTS, "off"),
     };
@@ -81,6 +88,7 @@ pub(crate) fn start_portolan(
         None => (String::new(), ""),
         Some(EncryptedTransport::Tls) => (format!("tls://.:{other}"), "tls cert.pem key.pem"),
         Some(EncryptedTransport::Https) => (format!("https://.:{other}"), "tls cert.pem key.pem"),
+        Some(EncryptedTransport::Quic) => (format!("quic://.:{other}"), "tls cert.pem key.pem"),
     };
     let churn = (variant == PortolanVariant::Churn)
         .then(ContainerChurn::start)
@@ -94,12 +102,23 @@ pub(crate) fn start_portolan(
                     "hosts hosts.txt {{\n fallthrough\n }}\n {}",
                     churn.directive
                 ),
+                None if variant == PortolanVariant::CustomRecords => {
+                    "custom-records\n hosts hosts.txt".to_owned()
+                }
                 None => "hosts hosts.txt".to_owned(),
             }
         }
         ServerRole::Zone(names) => {
             command = command.file("zone.txt", &names.zone());
-            format!("file zone.txt {ZONE}")
+            let rotation = if placement.rotates { "loadbalance" } else { "" };
+            format!("file zone.txt {ZONE}\n {rotation}")
+        }
+        ServerRole::Primary(names) => {
+            command = command.file("zone.txt", &names.zone());
+            format!("file zone.txt {ZONE}\n transfer {ZONE} {{\n to *\n }}")
+        }
+        ServerRole::Secondary(primary) => {
+            format!("secondary {ZONE} {{\n transfer from 127.0.0.1:{primary}\n }}")
         }
         ServerRole::Forwarder(upstream, cache_size) => {
             command = match placement.feature {
@@ -123,16 +142,22 @@ pub(crate) fn start_portolan(
     let command = command.arguments(&placement.log_redirection());
     let server = command.file("Corefile", &corefile).start()?;
     if placement.feature == Some(ForwarderFeature::Household) {
-        server.await_denial(&crate::names::listed(0))?;
+        server.await_denial(&names::listed(0))?;
         for line in household_commands() {
-            let at = ["--at", &format!("portolan/{port}")];
-            let ended = Command::new(&build.path)
-                .args(line.split(' '))
-                .args(at)
-                .output()?;
-            anyhow::ensure!(ended.status.success(), "{line}: {ended:?}");
+            server.command(build, &line)?;
         }
         server.await_denial(&service_name(0, 0))?;
+    }
+    if variant == PortolanVariant::CustomRecords {
+        server.await_answer(&names::owner(0), names::address(0))?;
+        server.command(
+            build,
+            &format!("record set {ALIAS} CNAME {}.", names::owner(0)),
+        )?;
+        server.command(
+            build,
+            &format!("record set *.wild.{ZONE} A {WILDCARD_ADDRESS}"),
+        )?;
     }
     Ok(MeasuredServer { churn, ..server })
 }
@@ -146,7 +171,7 @@ pub(super) fn forwarding_directives(
 ) -> String {
     let cache = match cache_size {
         0 => String::new(),
-        _ => format!("cache 3600 {{\n success {cache_size}\n }}\n"),
+        _ => format!("cache 3600 {{\n success {cache_size}\n denial {cache_size}\n }}\n"),
     };
     let feature = placement.feature_text(|feature| feature.directives(upstream));
     let address = format!("127.0.0.1:{upstream}");

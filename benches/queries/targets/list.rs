@@ -5,8 +5,9 @@ use super::ResourceLimit::{AtLeastPeer, AtMost, Ratio};
 use super::{QueryTargets, ResourceLimit, ResourceTargets};
 use crate::queries::part::Concurrency;
 use crate::queries::part::QueryPart::{
-    Blocklist, CacheHit, CacheMiss, Churn, Clients, Few, Forwards, Household, HouseholdMiss, Https,
-    Large, Latency, Log, Many, Nxdomain, QueryHistory, Rules, StreamMiss, Tls, Zone,
+    Alias, Blocklist, CacheHit, CacheMiss, Churn, Clients, Connections, Dns64, Few, Forwards,
+    HomeMiss, HomeMix, Household, HouseholdMiss, Https, Large, Latency, LoadBalance, Log, Many,
+    Nxdomain, QueryHistory, Quic, Rules, StreamMiss, Template, Tls, Wildcard, Zone,
 };
 use crate::queries::resources::{
     ANSWER_COST, BYTES_PER_NAME, BYTES_PER_ZONE, DISK_PER_QUERY, LIST_MIB, MEMORY_PER_QUERY,
@@ -90,6 +91,21 @@ pub(super) const TARGETS: &[QueryTargets] = &[
     (Household, "memory, full household", "portolan, household", &[Memory(MAX_RESIDENT_MIB)]),
     (Tls, "over TLS", PORTOLAN, &[Cost(1.0, DNSDIST), Cost(1.0, UNBOUND)]),
     (Https, "over HTTPS", PORTOLAN, &[Cost(1.0, DNSDIST), Cost(1.0, UNBOUND)]),
+    (Quic, "over QUIC", PORTOLAN, &[Responses(1.0, KNOT)]),
+    (HomeMiss, "home set-up, miss", "portolan, home", &[
+        Responses(1.2, "dnsdist, home"), Responses(1.2, "unbound, home"),
+    ]),
+    (HomeMix, "home set-up, mix", "portolan, home", &[
+        Responses(1.0, "dnsdist, home"), Responses(1.0, "unbound, home"),
+    ]),
+    (Connections, "a connection for each query", PORTOLAN, &[
+        Responses(1.0, KNOT), Responses(1.0, NSD), Responses(1.0, UNBOUND),
+    ]),
+    (Alias, "custom alias", PORTOLAN, &[Responses(1.0, KNOT)]),
+    (Wildcard, "custom wildcard", PORTOLAN, &[Responses(1.0, KNOT)]),
+    (LoadBalance, "loadbalance", PORTOLAN, &[Responses(1.0, KNOT)]),
+    (Dns64, "dns64", "portolan, dns64", &[Responses(1.0, "unbound, dns64")]),
+    (Template, "template", "portolan, template", &[Responses(1.0, "dnsdist, template")]),
     (Latency, "local, at half load", PORTOLAN, &[P50(1.2, NSD), P50(0.5, COREDNS)]),
     (Churn, "local, 100 changes a second", "portolan, 100 changes/s", &[P99(1.5, PORTOLAN)]),
     (Many, "memory, 10,000 names", PORTOLAN, &[Memory(MAX_RESIDENT_MIB)]),
