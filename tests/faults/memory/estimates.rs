@@ -135,6 +135,12 @@ fn the_estimate_of_kubernetes_objects_is_close() -> anyhow::Result<()> {
 }
 
 #[test]
+#[ignore = "needs cgroups, cpu-time"]
+fn the_estimate_of_kubernetes_objects_with_many_names_is_close() -> anyhow::Result<()> {
+    compare(120, false, inputs::large_ingresses)
+}
+
+#[test]
 #[ignore = "needs cgroups, cpu-time, etcd"]
 fn the_estimate_of_keys_in_etcd_is_close() -> anyhow::Result<()> {
     compare(8_000, false, inputs::etcd_keys)

@@ -4,7 +4,6 @@ use anyhow::ensure;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::http;
 use portolan_testkit::kubernetes::FakeKubernetes;
-use portolan_testkit::kubernetes::objects::ingress;
 use serde_json::json;
 
 use super::fixture::{LIMIT, LimitedServer, Outcome, REFUSAL, repeated};
@@ -97,12 +96,7 @@ fn kubernetes_objects_that_do_not_fit_leave_the_others_their_names() -> anyhow::
 fn kubernetes_objects_that_grow_too_large_get_their_names_once_there_is_room() -> anyhow::Result<()>
 {
     const OBJECTS: u32 = 1_500;
-    let object = |number: u32, names: u32| {
-        let hosts: Vec<_> = (0..names)
-            .map(|name| format!("n{name}.i{number}.example.org"))
-            .collect();
-        ingress(&format!("i{number}"), &hosts.join(" "), "192.0.2.1")
-    };
+    let object = inputs::ingress_with_names;
     let api = FakeKubernetes::start()?;
     (1..=OBJECTS).for_each(|number| api.put(&object(number, 1)));
     let mut site = start()?;

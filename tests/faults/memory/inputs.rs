@@ -9,7 +9,7 @@ use portolan_testkit::kubernetes::FakeKubernetes;
 use portolan_testkit::kubernetes::objects::ingress;
 use portolan_testkit::process::free_port;
 use portolan_testkit::tls::private_key_pem;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::fixture::{SOA, corefile};
 use crate::backup::fixture::{file_with, rules};
@@ -239,6 +239,22 @@ pub(super) fn ingresses(count: u32) -> anyhow::Result<Input> {
         ));
     }
     Ok(ingresses_of(&api).serving(&name(count)).kept_in(api))
+}
+
+/// Returns ingresses with 60 names each.
+pub(super) fn large_ingresses(count: u32) -> anyhow::Result<Input> {
+    let api = FakeKubernetes::start()?;
+    (1..=count).for_each(|number| api.put(&ingress_with_names(number, 60)));
+    let last = format!("n59.i{count}.example.org");
+    Ok(ingresses_of(&api).serving(&last).kept_in(api))
+}
+
+/// Returns an ingress with the names `n0.iNUMBER.example.org` and following.
+pub(super) fn ingress_with_names(number: u32, names: u32) -> Value {
+    let hosts: Vec<_> = (0..names)
+        .map(|name| format!("n{name}.i{number}.example.org"))
+        .collect();
+    ingress(&format!("i{number}"), &hosts.join(" "), "192.0.2.1")
 }
 
 pub(super) fn ingresses_of(api: &FakeKubernetes) -> Input {

@@ -40,6 +40,8 @@ pub(crate) struct ObjectListResponse {
     pub(crate) is_truncated: bool,
     /// The reason why some new objects were left out, if they did not fit into the memory.
     pub(crate) refusal: Option<NotEnoughMemory>,
+    /// The budget that has been charged for the new objects.
+    pub(crate) budget: GrowthBudget,
 }
 
 /// The maximum size of a watch event, in bytes.
@@ -111,8 +113,10 @@ impl ApiServerClient {
         first: &str,
         known: &ObjectSet,
     ) -> Result<ObjectListResponse, ApiRequestError> {
-        let mut list = ObjectListResponse::default();
-        let mut budget = GrowthBudget::new(known.memory());
+        let mut list = ObjectListResponse {
+            budget: GrowthBudget::new(known.memory()),
+            ..ObjectListResponse::default()
+        };
         let mut target = first.to_owned();
         for _ in 0..MAX_PAGES {
             let body = read_body(Box::pin(self.get(&target)).await?, MAX_PAGE);
@@ -128,7 +132,7 @@ impl ApiServerClient {
                 let kept = if before.as_deref() == Some(&object) {
                     before
                 } else if growth > 0
-                    && let Err(error) = budget.spend(growth)
+                    && let Err(error) = list.budget.spend(growth)
                 {
                     list.refusal = Some(error);
                     before

@@ -207,9 +207,10 @@ impl GatewayListenerSelector {
     }
 }
 
-/// The most memory that an object takes with its first name, and that each further name takes.
+/// The most memory that an object takes with its first name or endpoint, and that each further one takes.
 const OBJECT_BYTES: usize = 1_800;
-const NAME_BYTES: usize = 400;
+const NAME_BYTES: usize = 700;
+const ENDPOINT_BYTES: usize = 400;
 
 impl KubeObject {
     /// Estimates the most memory that the object and its rows take.
@@ -218,12 +219,12 @@ impl KubeObject {
         let of_text: usize = text
             .map(|(key, value)| key.len() + value.len() + NAME_BYTES * value.matches(',').count())
             .sum();
-        let items = match &self.spec {
-            ObjectSpec::Records(records) => records.len(),
-            ObjectSpec::Slice(endpoints) => endpoints.len(),
-            _ => self.hosts.len(),
+        let (items, item_bytes) = match &self.spec {
+            ObjectSpec::Records(records) => (records.len(), NAME_BYTES),
+            ObjectSpec::Slice(endpoints) => (endpoints.len(), ENDPOINT_BYTES),
+            _ => (self.hosts.len(), NAME_BYTES),
         };
-        OBJECT_BYTES + of_text + NAME_BYTES * items.saturating_sub(1)
+        OBJECT_BYTES + of_text + item_bytes * items.saturating_sub(1)
     }
 }
 

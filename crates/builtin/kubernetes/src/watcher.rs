@@ -7,7 +7,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_memory::NotEnoughMemory;
+use portolan_memory::{GrowthBudget, NotEnoughMemory};
 use portolan_problems::ProblemReporter;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
@@ -123,7 +123,7 @@ impl ResourceKindWatcher {
             } else if absent_since.get_or_insert_with(Instant::now).elapsed() >= UNINSTALLED_GRACE
                 || !self.listing.borrow().is_known
             {
-                self.replace(ObjectSet::default());
+                self.replace(ObjectSet::default(), GrowthBudget::default());
             }
             reason = match failure {
                 ApiRequestError::Status(410, _) => "expired",
@@ -163,7 +163,7 @@ impl ResourceKindWatcher {
             self.shared.families.synced(self.shared.cluster());
             self.listing
                 .send_modify(|listing| listing.was_listed = true);
-            self.replace(list.objects);
+            self.replace(list.objects, list.budget);
             return Ok((path, list.revision));
         }
         Err(ApiRequestError::NotInstalled)
@@ -267,7 +267,10 @@ impl ResourceKindWatcher {
         match has_changed {
             Some(true) => self.shared.changed.send_replace(()),
             Some(false) => {}
-            None => self.overflow(None),
+            None => {
+                self.admission.release(bytes);
+                self.overflow(None);
+            }
         }
         Ok(())
     }
@@ -280,9 +283,9 @@ impl ResourceKindWatcher {
         self.admission.resize(before, bytes, Instant::now())
     }
 
-    /// Replaces all objects at once.
-    fn replace(&mut self, objects: ObjectSet) {
-        self.admission = EventAdmission::after_list(objects.memory());
+    /// Replaces all objects at once. `budget` has been charged for the new ones.
+    fn replace(&mut self, objects: ObjectSet, budget: GrowthBudget) {
+        self.admission = EventAdmission::after_list(objects.memory(), budget, Instant::now());
         self.listing.send_modify(|listing| {
             listing.objects = objects;
             listing.is_known = true;

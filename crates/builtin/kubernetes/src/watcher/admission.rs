@@ -8,7 +8,8 @@ use tokio::time::Instant;
 /// The estimated memory of a watcher's objects, and the room for more.
 ///
 /// Most of that memory is taken a moment after an event, when the object becomes rows. The events of a
-/// burst therefore share one budget, since the free memory does not yet show the earlier ones.
+/// burst therefore share one budget, since the free memory does not yet show the earlier ones. A deletion gives
+/// nothing back to it, because a deleted object lingers.
 #[derive(Default)]
 pub(super) struct EventAdmission {
     held: usize,
@@ -17,18 +18,23 @@ pub(super) struct EventAdmission {
 
 struct Burst {
     budget: GrowthBudget,
-    /// The highest estimate so far. Objects that come and go below it are not charged again.
-    covered: usize,
+    start: Instant,
     last_growth: Instant,
 }
 
 /// The time without growth after which all admitted objects have become rows.
 const QUIET_TIME: Duration = Duration::from_secs(2);
 
+/// The time after which a burst measures the memory again, although the events go on.
+const MAX_BURST_TIME: Duration = Duration::from_secs(30);
+
 impl EventAdmission {
-    /// Starts again with a list of objects whose estimate is `held`.
-    pub(super) fn after_list(held: usize) -> Self {
-        Self { held, burst: None }
+    /// Starts again with a list of objects whose estimate is `held`. The next events share its `budget`.
+    pub(super) fn after_list(held: usize, budget: GrowthBudget, now: Instant) -> Self {
+        Self {
+            held,
+            burst: Some(Burst::new(budget, now)),
+        }
     }
 
     /// Records that the estimate of an object changes from `before` to `after`, if there is room for that.
@@ -38,20 +44,34 @@ impl EventAdmission {
         after: usize,
         now: Instant,
     ) -> Result<(), NotEnoughMemory> {
-        let held = self.held.saturating_sub(before) + after;
-        self.burst
-            .take_if(|burst| now >= burst.last_growth + QUIET_TIME);
-        let burst = self.burst.get_or_insert_with(|| Burst {
-            budget: GrowthBudget::new(self.held),
-            covered: self.held,
-            last_growth: now,
-        });
-        if held > burst.covered {
-            burst.budget.spend(held - burst.covered)?;
-            burst.covered = held;
+        self.burst.take_if(|burst| burst.has_ended(now));
+        let burst = self
+            .burst
+            .get_or_insert_with(|| Burst::new(GrowthBudget::new(self.held), now));
+        if after > before {
+            burst.budget.spend(after - before)?;
             burst.last_growth = now;
         }
-        self.held = held;
+        self.held = self.held.saturating_sub(before) + after;
         Ok(())
+    }
+
+    /// Records that an admitted object of `bytes` is not kept after all.
+    pub(super) fn release(&mut self, bytes: usize) {
+        self.held = self.held.saturating_sub(bytes);
+    }
+}
+
+impl Burst {
+    fn new(budget: GrowthBudget, now: Instant) -> Self {
+        Self {
+            budget,
+            start: now,
+            last_growth: now,
+        }
+    }
+
+    fn has_ended(&self, now: Instant) -> bool {
+        now >= self.last_growth + QUIET_TIME || now >= self.start + MAX_BURST_TIME
     }
 }
