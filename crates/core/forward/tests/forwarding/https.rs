@@ -79,6 +79,27 @@ async fn no_query_is_lost_when_the_server_closes_a_connection() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn queries_that_wait_for_a_stream_survive_the_loss_of_the_connection() {
+    let choose_action = |number: usize| match number {
+        0 => StreamAction::AnswerAndAllowOneStream,
+        1..20 => StreamAction::Answer,
+        _ => StreamAction::Close,
+    };
+    let server = FakeDohServer::start("0", choose_action).await;
+    server.setup.ask("first.example").await;
+    let questions: Vec<_> = (0..30)
+        .map(|number| question(&format!("n{number}.example")))
+        .collect();
+    let asked = questions
+        .iter()
+        .map(|question| server.setup.query(question));
+    let answers = join_all(asked).await;
+    assert!(answers.iter().all(Result::is_ok), "{answers:?}");
+    let sent = server.setup.counter("coredns_forward_requests_total");
+    assert_eq!(sent, 31.0, "none is a failure");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_query_outlives_a_reload() {
     let server = FakeDohServer::start("0", |_| StreamAction::Answer).await;
     assert_connections_drain(server.setup).await;
@@ -103,7 +124,11 @@ async fn a_server_that_falls_silent_costs_one_hedge_delay() {
 #[derive(Clone, Copy)]
 enum StreamAction {
     Answer,
+    /// Answer, and set `SETTINGS_MAX_CONCURRENT_STREAMS` to 1.
+    AnswerAndAllowOneStream,
     Ignore,
+    /// Close the connection without GOAWAY.
+    Close,
     /// Reset the stream with `REFUSED_STREAM`.
     Refuse,
     /// Send GOAWAY, rejecting this request and all later ones.
@@ -190,7 +215,12 @@ async fn serve(
         }
         let out = match choose_action(number) {
             StreamAction::Answer => response_frames(id, &bodies[&id], age),
+            StreamAction::AnswerAndAllowOneStream => {
+                let limit = frame(SETTINGS, 0, 0, &[0, 3, 0, 0, 0, 1]);
+                [limit, response_frames(id, &bodies[&id], age)].concat()
+            }
             StreamAction::Ignore => Vec::new(),
+            StreamAction::Close => return Ok(()),
             StreamAction::Refuse => frame(RST_STREAM, 0, id, &[0, 0, 0, 7]),
             StreamAction::GoAway => {
                 let before = id - 2;

@@ -7,6 +7,7 @@
 
 mod message;
 
+use std::future::poll_fn;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -15,7 +16,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, MaybeDone, maybe_done};
-use h2::client::SendRequest;
+use h2::client::{ResponseFuture, SendRequest};
 use hyper::Request;
 use parking_lot::Mutex;
 use portolan_proto::{Message, Rcode};
@@ -89,10 +90,14 @@ enum HttpConnectionPhase {
     /// The connection is being established.
     Dialing,
     /// The connection accepts requests.
-    Open(SendRequest<Bytes>),
+    Open(SharedSender),
     /// The connection was closed with this error.
     Closed(ExchangeStepError),
 }
+
+/// The one sender of a connection. At the upstream's limit on streams, queries wait for it. A query that is
+/// abandoned meanwhile then costs the upstream nothing, and the others are known to be unsent.
+type SharedSender = Arc<tokio::sync::Mutex<SendRequest<Bytes>>>;
 
 /// The body and age of a DNS over HTTPS response.
 struct DohResponse {
@@ -130,7 +135,7 @@ impl HttpsTransport {
         }
     }
 
-    /// Chooses a connection for a query.
+    /// Prepares a query on the current connection, or on a new one.
     pub(super) fn send(&self, question: &Question, edns: bool, now: Instant) -> SentHttpsQuery {
         let (connection, reused) = self.choose(now);
         SentHttpsQuery {
@@ -344,17 +349,8 @@ impl HttpConnection {
         memory: &'static ResponseMemoryBudget,
     ) -> Result<DohResponse, ExchangeStepError> {
         let _pending = self.activity.on_query(Instant::now());
-        let mut sender = self.opened().await?;
+        let response = self.send_request(request).await?;
         let sent = Instant::now();
-        let (head, body) = request.into_parts();
-        let (response, mut stream) = sender
-            .send_request(Request::from_parts(head, ()), body.is_empty())
-            .map_err(|_| not_sent())?;
-        if !body.is_empty() {
-            // This fails only on a stream that has been reset, whose response has the reason.
-            stream.send_data(body, true).ok();
-        }
-
         let response = response.await.map_err(|error| request_error(&error))?;
         self.activity.on_response(Some(sent), Instant::now());
         check(&response)?;
@@ -364,8 +360,28 @@ impl HttpConnection {
         Ok(DohResponse { octets, age })
     }
 
+    /// Queues a request, once the connection has room for it.
+    async fn send_request(
+        &self,
+        request: Request<Bytes>,
+    ) -> Result<ResponseFuture, ExchangeStepError> {
+        let mut sender = self.opened().await?.lock_owned().await;
+        poll_fn(|context| sender.poll_ready(context))
+            .await
+            .map_err(|_| not_sent())?;
+        let (head, body) = request.into_parts();
+        let (response, mut stream) = sender
+            .send_request(Request::from_parts(head, ()), body.is_empty())
+            .map_err(|_| not_sent())?;
+        if !body.is_empty() {
+            // This fails only on a stream that has been reset, whose response has the reason.
+            stream.send_data(body, true).ok();
+        }
+        Ok(response)
+    }
+
     /// Waits until the connection accepts requests.
-    async fn opened(&self) -> Result<SendRequest<Bytes>, ExchangeStepError> {
+    async fn opened(&self) -> Result<SharedSender, ExchangeStepError> {
         let mut phase = self.phase.clone();
         let phase = phase
             .wait_for(|phase| !matches!(phase, HttpConnectionPhase::Dialing))
@@ -416,7 +432,7 @@ async fn drive(
     };
 
     activity.on_open(Instant::now());
-    phase.send_replace(HttpConnectionPhase::Open(sender));
+    phase.send_replace(HttpConnectionPhase::Open(Arc::new(sender.into())));
     tokio::select! {
         result = &mut connection => {
             let error = result.map_or_else(|error| http_error(error.to_string()), |()| not_sent());
@@ -426,7 +442,7 @@ async fn drive(
         () = activity.wait_until_expired() => {}
         () = phase.closed() => {}
     }
-    // This drops the sender, without which the connection shuts down in order.
+    // h2 sends GOAWAY once the sender is gone, and the new phase drops that.
     phase.send_replace(HttpConnectionPhase::Closed(not_sent()));
     timeout(CLOSE_TIMEOUT, connection).await.ok();
 }
@@ -446,10 +462,12 @@ fn not_sent() -> ExchangeStepError {
 /// Classifies the error of a request that got no response.
 fn request_error(error: &h2::Error) -> ExchangeStepError {
     if is_declined(error) {
-        not_sent()
-    } else {
-        http_error(error.to_string())
+        return not_sent();
     }
+    if error.is_io() {
+        return ExchangeStepError::new(UpstreamExchangeStep::Read, ExchangeErrorKind::Closed);
+    }
+    http_error(error.to_string())
 }
 
 /// Returns whether the upstream did not process a request: its stream is above the last one in
