@@ -13,6 +13,7 @@ use std::time::Duration;
 use portolan_certificates::ServerTls;
 use portolan_corefile::key::ServerBlockScheme;
 use portolan_problems::ProblemReporter;
+use socket2::SockRef;
 use tokio::io::AsyncReadExt as _;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{sleep, timeout};
@@ -26,6 +27,8 @@ use crate::listen::{handshakes, https, problems};
 
 /// Accepts TCP connections until the listener is stopped.
 pub(crate) async fn listen(listener: Arc<ListenerContext>, socket: std::net::TcpListener) {
+    // Answers are small and complete: waiting to fill a segment only delays them. Connections inherit the option.
+    drop(SockRef::from(&socket).set_tcp_nodelay(true));
     let reporter = ProblemReporter::new();
     let socket = match TcpListener::from_std(socket) {
         Ok(socket) => socket,
@@ -62,9 +65,6 @@ fn spawn_connection(listener: &Arc<ListenerContext>, stream: TcpStream, client: 
     let Ok(local) = stream.local_addr() else {
         return;
     };
-    // Answers are small and complete: waiting to fill a segment only
-    // delays them.
-    drop(stream.set_nodelay(true));
     let connection = ClientConnection::open(listener, client, local);
     listener.queries.tasks().spawn(serve(connection, stream));
 }
