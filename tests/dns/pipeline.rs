@@ -11,7 +11,7 @@ use portolan_testkit::upstream::ReplyBuilder;
 use portolan_testkit::wait::{clock, median_limit};
 
 use super::answer::{addresses, ips, rcode};
-use super::upstream::ScriptedUpstream;
+use super::upstream::{ScriptedUpstream, after};
 use crate::server::TestServer;
 use crate::support::portolan;
 
@@ -361,6 +361,21 @@ fn timing_cancel_limits_how_long_a_client_waits() -> anyhow::Result<()> {
         let response = client.query("nas.test", RecordType::A)?;
         assert_eq!(addresses(&response), ips(&["198.51.100.1"]));
     }
+    Ok(())
+}
+
+#[test]
+fn a_short_cancel_does_not_wait_for_an_upstream_over_tcp() -> anyhow::Result<()> {
+    let upstream = ScriptedUpstream::start(|query| {
+        after(150, ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send())
+    })?;
+    let corefile = format!(
+        ".:@dns {{\ncancel 10ms\nforward . {} {{\nforce_tcp\n}}\n}}",
+        upstream.addr()
+    );
+    let server = TestServer::launch(portolan(), &corefile)?;
+    let response = server.udp().query("slow.example.org", RecordType::A)?;
+    assert_eq!(rcode(&response), ResponseCode::ServFail);
     Ok(())
 }
 

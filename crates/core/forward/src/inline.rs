@@ -161,7 +161,7 @@ impl<T: InlineForwardRequest> InlineUdpForwarder<T> {
         }
     }
 
-    /// Returns whether no query is waiting for a response.
+    /// Returns whether no query is waiting for a response over UDP.
     pub fn is_idle(&self) -> bool {
         self.pending.is_empty()
     }
@@ -171,7 +171,7 @@ impl<T: InlineForwardRequest> InlineUdpForwarder<T> {
         !self.upstreams.is_empty()
     }
 
-    /// Returns the number of queries that are waiting for a response.
+    /// Returns the number of queries that are waiting for a response over UDP.
     pub fn waiting(&self) -> usize {
         self.pending.len()
     }
@@ -182,9 +182,6 @@ impl<T: InlineForwardRequest> InlineUdpForwarder<T> {
     ///
     /// Returns `item` if the query was not sent and has to go through [`Resolver::resolve`].
     pub fn forward(&mut self, question: &Question, item: T) -> Result<(), T> {
-        if self.waiting() >= MAX_PENDING {
-            return Err(item);
-        }
         debug_assert_eq!(question.octets(), item.octets());
         let now = Instant::now();
         let resolver = item.resolver();
@@ -198,6 +195,9 @@ impl<T: InlineForwardRequest> InlineUdpForwarder<T> {
                 Some(streams) => streams.queue(question, item, inline_query, now),
                 None => Err(item),
             };
+        }
+        if self.waiting() >= MAX_PENDING {
+            return Err(item);
         }
 
         let upstream = inline_query.first.upstream();

@@ -73,5 +73,5 @@ pub use stanza::error::StanzaBuildError;
 pub use stanza::maintenance::{PreviousForwardStanzas, UnstartedForwardStanza};
 pub use stanza::origin::interface_index;
 pub use stanza::race::TOTAL_BUDGET;
-pub use stanza::{ForwardStanza, setup as forward_setup};
+pub use stanza::{ForwardStanza, MAX_INLINE_WAIT, setup as forward_setup};
 pub use upstream::state::{UpstreamStatus, UpstreamTransport};

@@ -176,9 +176,15 @@ impl Wake for SharedWork {
     }
 
     fn wake_by_ref(self: &Arc<Self>) {
-        let collected =
-            COLLECTED.try_with(|woken| woken.borrow_mut().as_mut().map(|woken| woken.add(self)));
-        if collected != Ok(Some(())) {
+        let is_collected = COLLECTED.try_with(|woken| {
+            let Some(woken) = &mut *woken.borrow_mut() else {
+                return false;
+            };
+            woken.add(self);
+            true
+        });
+        // A thread that is ending has no collection any more.
+        if !is_collected.unwrap_or(false) {
             self.on_runtime.wake();
         }
     }

@@ -544,7 +544,8 @@ impl FirstUpstreamAttempt {
             is_repeat,
             at,
         );
-        timer.due().min(at + MAX_INLINE_WAIT)
+        let longest = MAX_INLINE_WAIT.min(self.stanza.config.read_timeout);
+        timer.due().min(at + longest)
     }
 
     /// Records that the query was sent.
@@ -579,7 +580,7 @@ impl Drop for ConcurrencyGuard<'_> {
 
 /// The longest time that a UDP worker thread waits for an upstream's response before it leaves the
 /// query to an async task.
-const MAX_INLINE_WAIT: Duration = Duration::from_millis(250);
+pub const MAX_INLINE_WAIT: Duration = Duration::from_millis(250);
 
 /// Returns whether a response is NOERROR with an empty answer section.
 fn is_nodata(message: &Message) -> bool {

@@ -81,7 +81,7 @@ pub struct RuntimeServerBlock {
     /// Whether the fast path needs to know more about a query than its name and type, because the
     /// block has a view, rules or a log.
     needs_request: bool,
-    /// Whether the addresses of local names are rotated round-robin.
+    /// Whether the fast path rotates the addresses of local names, for a source or for a filter.
     rotates_addresses: bool,
     /// Whether a response filter [only rotates](ResponseFilter::only_rotates).
     has_rotating_filter: bool,
@@ -299,7 +299,7 @@ impl RuntimeServerBlock {
     }
 
     /// Returns whether a simple query may take the fast path, because no filter, early stage
-    /// or TSIG requirement of the block can affect it.
+    /// or TSIG requirement of the block can affect it. The fast path does the work of a filter that only rotates.
     pub fn allows_fast_path(&self, request: &DnsRequest<'_>) -> bool {
         let is_affected = self.may_intercept(request)
             || self

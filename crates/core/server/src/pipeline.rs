@@ -100,7 +100,7 @@ pub(crate) fn run_forward(context: QueryContext<'_>, resolver: &Resolver) -> Que
     if context.block.access().is_none() && !context.block.has_rotating_filter() {
         return runner.forward(resolver, context.out, context.missed);
     }
-    // An upstream may lead to names that access rules protect, and only a filter rotates its addresses.
+    // An upstream may lead to names that access rules protect. Its addresses are rotated by the filter itself.
     let runner = runner.with_rewriters(&[]);
     match runner.forward(resolver, context.out, context.missed) {
         Done(mut outcome) => {

@@ -61,13 +61,6 @@ impl StartedExchange {
         }
     }
 
-    pub(super) fn into_udp(self) -> Option<Box<StartedUdpExchange>> {
-        match self {
-            Self::Udp(exchange) => Some(exchange),
-            Self::Stream(_) => None,
-        }
-    }
-
     /// Returns whether the upstream, which has now refused `refusals` datagrams, has probably refused this
     /// query.
     pub(crate) fn is_refused(&self, refusals: u64) -> bool {

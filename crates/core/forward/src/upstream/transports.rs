@@ -126,8 +126,10 @@ impl UpstreamTransports {
         if question.transport != Transport::Udp {
             return false;
         }
-        let has_special_udp = self.settings.prefer_udp || self.settings.case_randomization;
-        !self.allows_udp() || !has_special_udp
+        if !self.allows_udp() {
+            return true;
+        }
+        !self.settings.prefer_udp && !self.settings.case_randomization
     }
 
     /// Returns whether a query should carry an OPT record, given that it has already been `sent`
@@ -170,9 +172,12 @@ impl UpstreamTransports {
                     self.exchange_over_connection(question, edns, None, deadline)
                         .await
                 }
-                (resumed, _) => {
-                    let resumed = resumed.and_then(StartedExchange::into_udp);
-                    self.exchange_over_udp(question, edns, new_socket, resumed, deadline)
+                (Some(StartedExchange::Udp(resumed)), _) => {
+                    self.exchange_over_udp(question, edns, new_socket, Some(resumed), deadline)
+                        .await
+                }
+                (None, Transport::Udp) => {
+                    self.exchange_over_udp(question, edns, new_socket, None, deadline)
                         .await
                 }
             };

@@ -76,6 +76,19 @@ async fn only_a_prompt_answer_over_a_connection_is_taken_inline() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_answer_after_a_short_read_timeout_is_not_taken_inline() {
+    let slow = scripted(|query| delayed_reply(query, 60)).await;
+    let setup = ResolverFixture::new(&[&slow], |config| {
+        config.force_tcp = true;
+        config.read_timeout = Duration::from_millis(20);
+    })
+    .await;
+    setup.query(&question("a.example")).await.ok();
+    assert!(slow.count() > 0);
+    assert_eq!(answered_inline(&setup), 0);
+}
+
+#[tokio::test(start_paused = true)]
 async fn special_settings_force_the_general_path() {
     let upstream = FakeUpstream::answering().await.unwrap();
     type Change = fn(&mut portolan_forward::ForwardConfig);

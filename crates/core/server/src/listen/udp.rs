@@ -3,7 +3,8 @@
 //! A worker receives a batch of datagrams ([`inbox`]), answers them with one routing and one
 //! snapshot of the table, and sends the responses together ([`outbox`]). A simple query for a local
 //! name needs no allocation and no waiting. The worker forwards simple queries itself
-//! ([`InlineUdpForwarder`]), and waits for their answers and for new queries at the same time.
+//! ([`InlineUdpForwarder`]), and waits for their answers and for new queries at the same time. Answers that
+//! come over a connection are sent by a task instead ([`stream_answers`]).
 
 mod inbox;
 mod outbox;
@@ -26,8 +27,8 @@ use outbox::UdpSendBatch;
 use peer::PeerAddr;
 use portolan_datagram::{LocalAddress, SendControlMessages, request_short_time_slice, send_one};
 use portolan_forward::{
-    InlineForwardOutcome, InlineForwardRequest, InlineUdpForwarder, Question, Resolver,
-    UnfinishedQuery,
+    InlineForwardOutcome, InlineForwardRequest, InlineUdpForwarder, MAX_INLINE_WAIT, Question,
+    Resolver, UnfinishedQuery,
 };
 use remote::RemoteClientQuery;
 use stream_answers::StreamAnswerSender;
@@ -80,8 +81,7 @@ struct UdpWorkerSender<P> {
 
 /// A client's query that a UDP worker has sent to an upstream from its own thread.
 struct ForwardedQuery<P> {
-    /// The query, stored inline because allocating and freeing hundreds of boxes makes musl map and
-    /// unmap pages.
+    /// The query, stored inline to save an allocation.
     pending: PendingQuery,
     /// The client's address.
     peer: P,
@@ -449,15 +449,14 @@ impl UdpWorker {
         query: &QueryDatagram<P>,
         outgoing: &mut UdpWorkerSender<P>,
     ) {
+        let can_forward = !outgoing.is_stopping && pending.may_wait(MAX_INLINE_WAIT);
         let forwarded = ForwardedQuery {
             pending,
             peer: query.peer,
             local: query.local,
         };
         let declined = match missed {
-            Some(question) if !outgoing.is_stopping => {
-                outgoing.forwarder.forward(question, forwarded)
-            }
+            Some(question) if can_forward => outgoing.forwarder.forward(question, forwarded),
             _ => Err(forwarded),
         };
         if let Err(forwarded) = declined {

@@ -184,6 +184,14 @@ impl PendingQuery {
         self
     }
 
+    /// Returns whether the server block's query timeout, if any, allows a wait of `duration`.
+    pub(crate) fn may_wait(&self, duration: Duration) -> bool {
+        let (block, ..) = self.client_query();
+        block
+            .query_timeout()
+            .is_none_or(|timeout| timeout >= duration)
+    }
+
     /// Completes when the server block's query timeout expires. Never completes if the block has no
     /// timeout.
     pub(crate) async fn timed_out(&self) {
