@@ -30,24 +30,45 @@ pub struct TransferEncoder {
     apex: Name,
     /// The closing SOA, until it has been queued.
     soa: Option<Rrset>,
-    /// The content that has not been queued yet.
+    /// The SOA or the records of one difference that are written next, each with its owner.
+    queued: VecDeque<(Name, Rrset)>,
+    /// The content that follows those.
     rest: RemainingTransferContent,
-    /// The RRsets that are queued for writing, with their owners.
-    next: VecDeque<(Name, Rrset)>,
-    /// The number of bytes of the first queued RRset that have been written.
-    written: usize,
 }
 
-/// The part of an outgoing transfer that has not been queued for writing yet.
+/// The part of an outgoing transfer that has not been queued or written yet.
 #[derive(Debug)]
 enum RemainingTransferContent {
-    /// The zone's remaining names, starting at this name tree key.
-    Names(Arc<Zone>, Vec<u8>),
+    /// The zone's remaining records.
+    Names(ZoneCursor),
     /// The remaining differences of an incremental transfer.
     Steps(std::vec::IntoIter<Arc<ZoneDiff>>),
     /// Only the closing SOA, if it has not been queued yet.
     End,
 }
+
+/// A position among the records of a zone.
+#[derive(Debug)]
+struct ZoneCursor {
+    zone: Arc<Zone>,
+    /// The name tree key from which names remain.
+    from: Vec<u8>,
+    /// The number of records of the first remaining name that have been written.
+    written: usize,
+}
+
+/// A message that is being filled with records.
+struct MessageWriter<'a> {
+    message: Vec<u8>,
+    apex: &'a Name,
+    offsets: CompressionOffsets,
+    count: u16,
+    /// The size that only the first record may exceed.
+    limit: usize,
+}
+
+/// The error of a record that does not fit into the message.
+struct MessageFull;
 
 /// The offsets of the names in a message that compression pointers can refer to.
 #[derive(Debug, Default)]
@@ -62,10 +83,14 @@ impl TransferEncoder {
     /// Creates an encoder that answers `query` with `content`.
     pub fn new(query: &Query<'_>, content: TransferContent) -> Self {
         let (zone, rest) = match content {
-            TransferContent::Full(zone) => (
-                Arc::clone(&zone),
-                RemainingTransferContent::Names(zone, Vec::new()),
-            ),
+            TransferContent::Full(zone) => {
+                let cursor = ZoneCursor {
+                    zone: Arc::clone(&zone),
+                    from: Vec::new(),
+                    written: 0,
+                };
+                (zone, RemainingTransferContent::Names(cursor))
+            }
             TransferContent::Incremental(zone, steps) => {
                 (zone, RemainingTransferContent::Steps(steps.into_iter()))
             }
@@ -84,7 +109,7 @@ impl TransferEncoder {
         Self {
             head,
             opt: query.edns.as_ref().map_or_else(Vec::new, opt),
-            next: soa.iter().map(|soa| (apex.clone(), soa.clone())).collect(),
+            queued: soa.iter().map(|soa| (apex.clone(), soa.clone())).collect(),
             soa: if matches!(rest, RemainingTransferContent::End) {
                 None
             } else {
@@ -92,90 +117,123 @@ impl TransferEncoder {
             },
             apex,
             rest,
-            written: 0,
         }
     }
 
     /// Returns the next message, or `None` after the last one. `reserved` bytes are left free for a
     /// TSIG signature.
     pub fn next_message(&mut self, reserved: usize) -> Option<Vec<u8>> {
-        self.refill();
-        self.next.front()?;
-        let mut message = Vec::with_capacity(MAX_MESSAGE_BYTES);
-        message.extend_from_slice(&self.head);
-        let mut offsets = CompressionOffsets {
-            // RFC 5936 §3.4: the case of names must be preserved, and the question may use a
-            // different case.
-            apex: (self.head.get(HEADER_LEN..self.head.len() - 4) == Some(self.apex.as_wire()))
-                .then_some(QNAME_OFFSET),
-            owner: None,
-        };
-        let mut count = 0_u16;
-        while let Some((owner, set)) = self.next.front() {
-            let records = set.borrowed().as_wire();
-            let left = RrsetRef::from_wire(records.get(self.written..).unwrap_or_default());
-            let record = left.record(0);
-            let start = message.len();
-            offsets.write(&mut message, owner, record, &self.apex);
-            if count > 0 && message.len() + self.opt.len() + reserved > MAX_MESSAGE_BYTES {
-                message.truncate(start);
-                break;
-            }
-            count += 1;
-            self.written += record.len();
-            if self.written >= records.len() || record.is_empty() {
-                self.next.pop_front();
-                self.written = 0;
-                self.refill();
-            }
+        let apex = self.apex.clone();
+        let limit = MAX_MESSAGE_BYTES.saturating_sub(self.opt.len() + reserved);
+        let mut writer = MessageWriter::new(&self.head, &apex, limit);
+        if self.write_records(&mut writer).is_ok() && writer.count == 0 {
+            return None;
         }
-        message.extend_from_slice(&self.opt);
-        let counts = [count, 0, u16::from(!self.opt.is_empty())];
-        let count_fields = message.get_mut(HEADER_LEN - 6..HEADER_LEN);
-        let (count_fields, _) = count_fields.unwrap_or_default().as_chunks_mut();
-        for (octets, count) in count_fields.iter_mut().zip(counts) {
-            *octets = count.to_be_bytes();
-        }
-        Some(message)
+        Some(writer.finish(&self.opt))
     }
 
-    /// Queues more records if the queue is empty and any remain.
-    fn refill(&mut self) {
-        while self.next.is_empty() {
+    /// Writes records until none remain or the message is full.
+    fn write_records(&mut self, writer: &mut MessageWriter<'_>) -> Result<(), MessageFull> {
+        loop {
+            while let Some((owner, set)) = self.queued.front() {
+                writer.write(owner, set.record(0))?;
+                self.queued.pop_front();
+            }
             match &mut self.rest {
-                RemainingTransferContent::Names(zone, from) => {
-                    let names = zone.tree().leaf_from(from);
-                    let Some(last) = names.last() else {
-                        self.rest = RemainingTransferContent::End;
-                        continue;
-                    };
-                    for node in names.iter().map(|entry| &entry.node) {
-                        let owner = node.key.to_name(&self.apex);
-                        let is_apex = node.key.octets().is_empty();
-                        // The SOA is sent separately, at the start and the end.
-                        let sets = node
-                            .sets
-                            .iter()
-                            .filter(|set| !is_apex || set.rtype() != Rtype::SOA)
-                            .map(|set| (owner.clone(), set.clone()));
-                        self.next.extend(sets);
-                    }
-                    // Appending a zero gives the smallest key after this one.
-                    *from = [last.node.key.octets(), &[0]].concat();
+                RemainingTransferContent::Names(cursor) => {
+                    cursor.write_records(writer)?;
+                    self.rest = RemainingTransferContent::End;
                 }
                 RemainingTransferContent::Steps(steps) => match steps.next() {
                     Some(step) => {
                         let records = step.removed.iter().chain(&step.added);
-                        self.next.extend(records.map(single_record_rrset));
+                        self.queued.extend(records.map(single_record_rrset));
                     }
                     None => self.rest = RemainingTransferContent::End,
                 },
                 RemainingTransferContent::End => match self.soa.take() {
-                    Some(soa) => self.next.push_back((self.apex.clone(), soa)),
-                    None => return,
+                    Some(soa) => self.queued.push_back((self.apex.clone(), soa)),
+                    None => return Ok(()),
                 },
             }
         }
+    }
+}
+
+impl ZoneCursor {
+    /// Writes records straight from the zone, until none remain or the message is full.
+    fn write_records(&mut self, writer: &mut MessageWriter<'_>) -> Result<(), MessageFull> {
+        loop {
+            let names = self.zone.tree().leaf_from(&self.from);
+            let Some(last) = names.last() else {
+                return Ok(());
+            };
+            for node in names.iter().map(|entry| &entry.node) {
+                let owner = node.key.to_name(writer.apex);
+                let is_apex = node.key.octets().is_empty();
+                // The SOA is sent separately, at the start and the end.
+                let records = node
+                    .sets
+                    .iter()
+                    .filter(|set| !is_apex || set.rtype() != Rtype::SOA)
+                    .flat_map(|set| set.rotated(0))
+                    .skip(self.written);
+                for record in records {
+                    writer
+                        .write(&owner, record)
+                        .inspect_err(|_| self.from = node.key.octets().to_vec())?;
+                    self.written += 1;
+                }
+                self.written = 0;
+            }
+            // Appending a zero gives the smallest key after this one.
+            self.from = [last.node.key.octets(), &[0]].concat();
+        }
+    }
+}
+
+impl<'a> MessageWriter<'a> {
+    /// Starts a message with `head`, its header and question.
+    fn new(head: &[u8], apex: &'a Name, limit: usize) -> Self {
+        let mut message = Vec::with_capacity(MAX_MESSAGE_BYTES);
+        message.extend_from_slice(head);
+        // RFC 5936 §3.4: the case of names must be preserved, and the question may use a different case.
+        let is_asked_alike = head.get(HEADER_LEN..head.len() - 4) == Some(apex.as_wire());
+        Self {
+            message,
+            apex,
+            offsets: CompressionOffsets {
+                apex: is_asked_alike.then_some(QNAME_OFFSET),
+                owner: None,
+            },
+            count: 0,
+            limit,
+        }
+    }
+
+    /// Appends a record. After an error, the message can only be finished.
+    fn write(&mut self, owner: &Name, record: &[u8]) -> Result<(), MessageFull> {
+        let start = self.message.len();
+        self.offsets
+            .write(&mut self.message, owner, record, self.apex);
+        if self.count > 0 && self.message.len() > self.limit {
+            self.message.truncate(start);
+            return Err(MessageFull);
+        }
+        self.count += 1;
+        Ok(())
+    }
+
+    /// Appends the OPT record, if any, and returns the message with its counts.
+    fn finish(mut self, opt: &[u8]) -> Vec<u8> {
+        self.message.extend_from_slice(opt);
+        let counts = [self.count, 0, u16::from(!opt.is_empty())];
+        let count_fields = self.message.get_mut(HEADER_LEN - 6..HEADER_LEN);
+        let (count_fields, _) = count_fields.unwrap_or_default().as_chunks_mut();
+        for (octets, count) in count_fields.iter_mut().zip(counts) {
+            *octets = count.to_be_bytes();
+        }
+        self.message
     }
 }
 

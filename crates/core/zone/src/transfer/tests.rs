@@ -96,6 +96,22 @@ fn a_full_transfer_reproduces_the_zone() {
 }
 
 #[test]
+fn the_records_of_a_name_that_spans_messages_are_each_sent_once() {
+    let records: String = (0..2_500)
+        .map(|n| format!("many A 10.0.{}.{}\n", n / 256, n % 256))
+        .collect();
+    let zone = zone(1, &format!("{records}many TXT text\nnext TXT text\n"));
+    let messages = messages(TransferContent::Full(Arc::clone(&zone)));
+    assert_eq!(messages.len(), 3);
+    let sent: usize = messages.iter().map(|it| it.records().count()).sum();
+    assert_eq!(sent, 2_504);
+    let Ok(TransferProgress::Full(loaded)) = decode(None, &messages) else {
+        panic!("it is not whole");
+    };
+    assert_eq!(loaded.zone.digest(), zone.digest());
+}
+
+#[test]
 fn names_within_the_zone_are_compressed() {
     let records: String = (0..1000)
         .map(|n| format!("h{n:03} A 192.0.2.1\n"))
