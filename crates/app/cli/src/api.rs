@@ -62,22 +62,39 @@ pub(crate) fn show_pages<T: DeserializeOwned>(
     options: &ServerOptions,
     server: &ServerConnectionArgs,
     path: &str,
-    mut after: Option<String>,
+    after: Option<String>,
     mut format: impl FnMut(&ListPage<T>) -> Vec<String>,
 ) -> anyhow::Result<usize> {
     let address = AdminApiAddress::find(options, server.at.as_deref())?;
     let mut count = 0;
+    read_pages(&address, path, after, |page: ListPage<T>, body| {
+        if server.json {
+            print(body);
+        } else {
+            show_part(&format(&page), count == 0);
+        }
+        count += page.items.len();
+        if server.json { None } else { page.next }
+    })?;
+    Ok(count)
+}
+
+/// Requests the pages at `path`, which has a query string, from the position `after`. `each` takes a page and
+/// its text, and returns the position of the next page to request.
+pub fn read_pages<P: DeserializeOwned>(
+    address: &AdminApiAddress,
+    path: &str,
+    mut after: Option<String>,
+    mut each: impl FnMut(P, &str) -> Option<String>,
+) -> anyhow::Result<()> {
     loop {
         let body = match &after {
             Some(after) => address.get(&format!("{path}&after={}", escaped(after)))?,
             None => address.get(path)?,
         };
-        let page: ListPage<T> = parse_response(&body)?;
-        show_part(server, &body, format(&page), count == 0);
-        count += page.items.len();
-        after = page.next;
-        if after.is_none() || server.json {
-            return Ok(count);
+        after = each(parse_response(&body)?, &body);
+        if after.is_none() {
+            return Ok(());
         }
     }
 }
@@ -134,9 +151,15 @@ pub fn api_path(endpoint: &str, parameters: &[(&str, Option<&String>)]) -> Strin
 /// Control characters in the lines are escaped, because they may come from untrusted sources.
 pub fn show(server: &ServerConnectionArgs, body: &str, lines: Vec<String>) {
     if server.json {
-        return print(body);
+        print(body);
+    } else {
+        show_with_heading(&lines);
     }
-    let mut lines = escape_lines(&lines);
+}
+
+/// Prints `lines` as [`show`] does without `--json`.
+pub fn show_with_heading(lines: &[String]) {
+    let mut lines = escape_lines(lines);
     let is_bold = !is_plain() && std::io::stdout().is_terminal();
     if is_bold && let Some(first) = lines.first_mut() {
         *first = format!("\u{1b}[1m{first}\u{1b}[0m");
@@ -144,10 +167,10 @@ pub fn show(server: &ServerConnectionArgs, body: &str, lines: Vec<String>) {
     print(&lines.join("\n"));
 }
 
-/// Like [`show`], for one part of a table. Only the first part has the heading, which is its first line.
-pub fn show_part(server: &ServerConnectionArgs, body: &str, lines: Vec<String>, is_first: bool) {
+/// Like [`show_with_heading`], for one part of a table. Only the first part has the heading, which is its first line.
+pub fn show_part(lines: &[String], is_first: bool) {
     if is_first {
-        show(server, body, lines);
+        show_with_heading(lines);
     } else if let Some((_, rows)) = lines.split_first() {
         show_lines(rows);
     }

@@ -44,7 +44,7 @@ pub struct ListPager<T> {
 /// The request that would follow the last page, and the items for it.
 #[derive(Debug)]
 struct Continuation<T> {
-    search: String,
+    list_id: String,
     next: String,
     until: Instant,
     rest: ListRemainder<T>,
@@ -79,23 +79,23 @@ impl<T: Send + 'static> ListPager<T> {
         }
     }
 
-    /// Like [`ListPage::paginate`]. `all` makes the list of the items that match `search`, and is not called
+    /// Like [`ListPage::paginate`]. `all` makes the list that `list_id` identifies, and is not called
     /// for a request that continues an earlier page at once.
     pub fn page(
         &self,
-        search: &str,
+        list_id: &str,
         wanted: &PageRequest,
         all: impl FnOnce() -> Vec<T>,
         key: impl Fn(&T) -> String,
     ) -> Option<ListPage<T>> {
-        self.continued_page(search, wanted, &key)
-            .or_else(|| self.page_of(search, wanted, all(), &key))
+        self.continued_page(list_id, wanted, &key)
+            .or_else(|| self.page_of(list_id, wanted, all(), &key))
     }
 
-    /// Returns the `wanted` page, if it continues a recent one with the same `search`.
+    /// Returns the `wanted` page, if it continues a recent one of the same list.
     pub fn continued_page(
         &self,
-        search: &str,
+        list_id: &str,
         wanted: &PageRequest,
         key: impl Fn(&T) -> String,
     ) -> Option<ListPage<T>> {
@@ -103,27 +103,27 @@ impl<T: Send + 'static> ListPager<T> {
         let mut open = self.open.lock();
         let position = open
             .iter()
-            .rposition(|list| list.search == search && list.next == *after)?;
+            .rposition(|list| list.list_id == list_id && list.next == *after)?;
         let rest = open.remove(position)?.rest;
         drop(open);
-        Some(self.take_page(search, wanted, rest, key))
+        Some(self.take_page(list_id, wanted, rest, key))
     }
 
     /// Like [`ListPage::paginate`], and keeps the rest of `all` for the next page.
     pub fn page_of(
         &self,
-        search: &str,
+        list_id: &str,
         wanted: &PageRequest,
         all: Vec<T>,
         key: impl Fn(&T) -> String,
     ) -> Option<ListPage<T>> {
         let rest = ListRemainder::after(all, wanted, &key)?;
-        Some(self.take_page(search, wanted, rest, key))
+        Some(self.take_page(list_id, wanted, rest, key))
     }
 
     fn take_page(
         &self,
-        search: &str,
+        list_id: &str,
         wanted: &PageRequest,
         mut rest: ListRemainder<T>,
         key: impl Fn(&T) -> String,
@@ -131,7 +131,7 @@ impl<T: Send + 'static> ListPager<T> {
         let page = rest.take_page(wanted.limit, key);
         if let Some(next) = &page.next {
             self.keep(Continuation {
-                search: search.to_owned(),
+                list_id: list_id.to_owned(),
                 next: next.clone(),
                 until: Instant::now() + CONTINUATION_TIME,
                 rest,
@@ -200,13 +200,13 @@ mod tests {
     }
 
     /// Returns the page of one item that follows `after`. The list is `all`, unless the pager has kept one.
-    fn page(pager: &ListPager<i32>, search: &str, after: Option<&str>, all: &[i32]) -> Vec<i32> {
+    fn page(pager: &ListPager<i32>, list_id: &str, after: Option<&str>, all: &[i32]) -> Vec<i32> {
         let wanted = PageRequest {
             after: after.map(str::to_owned),
             limit: 1,
         };
         pager
-            .page(search, &wanted, || all.to_vec(), i32::to_string)
+            .page(list_id, &wanted, || all.to_vec(), i32::to_string)
             .unwrap()
             .items
     }

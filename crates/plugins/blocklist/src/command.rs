@@ -8,7 +8,7 @@ use std::mem;
 
 use portolan_cli::admin_client::AdminApiAddress;
 use portolan_cli::api::{
-    PAGE_SIZE, ServerConnectionArgs, api_path, parse_response, post, show, show_part,
+    PAGE_SIZE, ServerConnectionArgs, api_path, parse_response, post, read_pages, show, show_part,
 };
 use portolan_cli::exit::EXIT_NO_RECORDS;
 use portolan_cli::terminal::{print, print_error};
@@ -56,7 +56,7 @@ fn list<T: DeserializeOwned + Serialize>(
     }
     let mut is_first = true;
     for_each_page(&address, endpoint, |items: Vec<T>| {
-        show_part(server, "", format(&items), mem::take(&mut is_first));
+        show_part(&format(&items), mem::take(&mut is_first));
     })?;
     Ok(0)
 }
@@ -76,20 +76,11 @@ fn for_each_page<T: DeserializeOwned>(
     endpoint: &str,
     mut each: impl FnMut(Vec<T>),
 ) -> anyhow::Result<()> {
-    let mut after = None;
-    let limit = PAGE_SIZE.to_string();
-    loop {
-        let path = api_path(
-            endpoint,
-            &[("limit", Some(&limit)), ("after", after.as_ref())],
-        );
-        let page: ListPage<T> = parse_response(&server.get(&path)?)?;
+    let path = api_path(endpoint, &[("limit", Some(&PAGE_SIZE.to_string()))]);
+    read_pages(server, &path, None, |page: ListPage<T>, _| {
         each(page.items);
-        after = page.next;
-        if after.is_none() {
-            return Ok(());
-        }
-    }
+        page.next
+    })
 }
 
 /// Checks a duration before it is sent, so that a mistake is a usage error.

@@ -132,12 +132,7 @@ fn list(options: &ServerOptions, args: &QueriesArgs) -> anyhow::Result<()> {
         if list.items.is_empty() && count == 0 {
             print_error("No queries found.");
         } else {
-            show_part(
-                &args.server,
-                "",
-                show_logged_queries(&list.items),
-                count == 0,
-            );
+            show_part(&show_logged_queries(&list.items), count == 0);
         }
         count += list.items.len();
         if list.next.is_none() {

@@ -4,9 +4,7 @@ use portolan_daemon::ServerOptions;
 use portolan_inspection::containers::{ContainerItem, ContainerList};
 
 use crate::admin_client::AdminApiAddress;
-use crate::api::{
-    PAGE_SIZE, ServerConnectionArgs, api_path, parse_response, show_lines, show_part,
-};
+use crate::api::{PAGE_SIZE, ServerConnectionArgs, api_path, read_pages, show_lines, show_part};
 use crate::show::columns::table;
 use crate::terminal::{print, print_error};
 
@@ -37,25 +35,26 @@ pub(super) fn run(options: &ServerOptions, args: &ContainersArgs) -> anyhow::Res
     }
 
     let limit = PAGE_SIZE.to_string();
-    let mut after = None;
+    let path = api_path("containers", &[search, ("limit", Some(&limit))]);
     let mut count = 0;
     let mut remarks = Remarks::default();
-    loop {
-        let parameters = [search, ("limit", Some(&limit)), ("after", after.as_ref())];
-        let body = address.get(&api_path("containers", &parameters))?;
-        let page: ContainerList = parse_response(&body)?;
-        show_part(&args.server, &body, show_table(&page.items), count == 0);
+    read_pages(&address, &path, None, |page: ContainerList, _| {
+        show_part(&show_table(&page.items), count == 0);
         count += page.items.len();
         remarks.add(&page);
         // The sites come last, and are not printed.
-        if page.next.is_none() || !page.sites.is_empty() {
-            break;
+        if page.sites.is_empty() {
+            page.next
+        } else {
+            None
         }
-        after = page.next;
-    }
+    })?;
     show_lines(&remarks.into_lines());
     if count == 0 {
-        print_error("No containers found. portolan status shows whether an engine is connected.");
+        print_error(match args.text {
+            Some(_) => "No container matches.",
+            None => "No containers found. portolan status shows whether an engine is connected.",
+        });
     }
     Ok(0)
 }

@@ -23,7 +23,7 @@ pub struct ContainerList {
     pub sites: Vec<SiteItem>,
     /// A sentence for each reason why details are missing.
     pub notes: Vec<String>,
-    /// The value of `after` that requests the next page; `None` on the last page.
+    /// The value of `after` that requests the next page. The last page has none.
     pub next: Option<String>,
 }
 

@@ -5,7 +5,7 @@ use std::mem;
 use clap::Subcommand;
 use clap::builder::NonEmptyStringValueParser;
 use portolan_cli::admin_client::{AdminApiAddress, RequestRefusedError};
-use portolan_cli::api::{ServerConnectionArgs, api_path, show, show_lines};
+use portolan_cli::api::{ServerConnectionArgs, api_path, show, show_lines, show_with_heading};
 use portolan_cli::exit::EXIT_DEGRADED;
 use portolan_cli::terminal::print;
 use portolan_cli::{CommandGroup, PluginCommand};
@@ -281,7 +281,7 @@ fn overview(options: &ServerOptions, args: &ServerConnectionArgs) -> anyhow::Res
         };
         print(&serde_json::to_string(&overview)?);
     } else {
-        show(args, "", show_lists(&lists));
+        show_with_heading(&show_lists(&lists));
         if unless_refused(print_rules_and_pauses(&server))?.is_none() {
             let note = "To see rules and pauses, run this command as root on the server's host.";
             show_lines(&[String::new(), note.to_owned()]);
