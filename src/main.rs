@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use mimalloc::MiMalloc;
 
-/// The allocator of musl has one lock, and maps and unmaps pages for a handful of blocks.
+/// The allocator. It replaces that of musl, which has one lock for all threads and often maps and unmaps pages.
 #[global_allocator]
 static ALLOCATOR: MiMalloc = MiMalloc;
 
