@@ -240,7 +240,7 @@ mod tests {
         on_other_thread(|| {
             WokenTasks::default()
                 .collect(|| messages.try_send(()))
-                .unwrap()
+                .unwrap();
         });
         assert_eq!(threads.recv().await, Some(thread::current().id()));
     }
