@@ -40,13 +40,14 @@ select_architecture() {
 is_native() { [[ $(uname -m) == "$1"* ]]; }
 
 # Selects Debian's cross compiler for an architecture, except in variables that are already set.
-# It compiles the C code of `ring` and SQLite, and runs the linker; Rust supplies musl.
+# It compiles the C code of `ring`, SQLite and mimalloc, and runs the linker; Rust supplies musl.
 use_cross_compiler() {
     select_architecture "$1"
     local suffix=${target//-/_} setting name
     # Ubuntu's compilers enable _FORTIFY_SOURCE, whose functions exist only in glibc. So do those
-    # for large files and 64-bit times, which SQLite does not need for a database in memory.
-    local flags="-U_FORTIFY_SOURCE -U_FILE_OFFSET_BITS -U_TIME_BITS -DSQLITE_DISABLE_LFS"
+    # for large files and 64-bit times, which SQLite does not need for a database in memory,
+    # and `backtrace`, which only mimalloc's profiler uses.
+    local flags="-U_FORTIFY_SOURCE -U_FILE_OFFSET_BITS -U_TIME_BITS -DSQLITE_DISABLE_LFS -DMI_HAS_EXECINFOH=0"
     for setting in "CARGO_TARGET_${suffix^^}_LINKER=$compiler" "CC_$suffix=$compiler" "CFLAGS_$suffix=$flags"; do
         name=${setting%%=*}
         export "$name=${!name-${setting#*=}}"
