@@ -115,7 +115,7 @@ impl TableBuilder {
         let is_known = self.layers.contains_key(&change.layer);
         if is_known {
             let of_layer = self.pending.entry(change.layer).or_default();
-            of_layer.insert(change.source, PackedRows::new(change.rows));
+            of_layer.insert(change.source, PackedRows::new(&change.rows));
         }
         is_known
     }

@@ -31,9 +31,8 @@ pub(crate) struct PackedRow<'a> {
 }
 
 impl PackedRows {
-    /// Encodes the given rows. The names of each are freed at once, so that they are not held twice.
-    pub(crate) fn new(rows: Vec<RecordRow>) -> Self {
-        let count = rows.len();
+    /// Encodes the given rows.
+    pub(crate) fn new(rows: &[RecordRow]) -> Self {
         let length = rows
             .iter()
             .map(|row| ROW_HEADER_LEN + row.owner.as_wire().len() + value_length(&row.rdata))
@@ -48,7 +47,7 @@ impl PackedRows {
             row.rdata.write_to(&mut octets);
         }
         Self {
-            count,
+            count: rows.len(),
             octets: octets.into(),
         }
     }
@@ -129,7 +128,7 @@ mod tests {
             rdata,
             ttl,
         });
-        let packed = PackedRows::new(rows.to_vec());
+        let packed = PackedRows::new(&rows);
         assert_eq!(packed.len(), rows.len());
         assert_eq!(packed.iter().count(), rows.len());
         for ((at, found), row) in packed.iter().zip(&rows) {
@@ -153,7 +152,7 @@ mod tests {
             rdata: Rdata::A([192, 0, 2, last].into()),
             ttl,
         };
-        let packed = PackedRows::new(vec![row(1, 60), row(1, 5), row(2, 60)]);
+        let packed = PackedRows::new(&[row(1, 60), row(1, 5), row(2, 60)]);
         let [first, second, third]: [PackedRow<'_>; 3] = packed
             .iter()
             .map(|(_, row)| row)
