@@ -37,13 +37,17 @@ impl NameSortKey {
 
     /// Decodes the key into an absolute name below `apex`.
     pub(crate) fn to_name(&self, apex: &Name) -> Name {
-        self.name_below(apex).unwrap_or_else(|| apex.clone())
+        Name::from_wire(self.to_wire(apex, &mut [0; MAX_NAME])).unwrap_or_else(|_| apex.clone())
+    }
+
+    /// Like [`Self::to_name`], but only writes the name to `buffer`.
+    pub(crate) fn to_wire<'a>(&self, apex: &'a Name, buffer: &'a mut [u8; MAX_NAME]) -> &'a [u8] {
+        self.wire_below(apex, buffer).unwrap_or(apex.as_wire())
     }
 
     /// Decodes the key, or returns `None` if it is the apex or the name would be too long.
-    fn name_below(&self, apex: &Name) -> Option<Name> {
+    fn wire_below<'a>(&self, apex: &Name, wire: &'a mut [u8; MAX_NAME]) -> Option<&'a [u8]> {
         let labels = self.0.strip_suffix(&[0])?;
-        let mut wire = [0; MAX_NAME];
         let mut end = 0;
         for label in labels.rsplit(|octet| *octet == 0) {
             let start = end;
@@ -60,7 +64,7 @@ impl NameSortKey {
         }
         let wire = wire.get_mut(..end + apex.as_wire().len())?;
         wire.get_mut(end..)?.copy_from_slice(apex.as_wire());
-        Name::from_wire(wire).ok()
+        Some(wire)
     }
 
     /// Returns whether the first label of the name is an asterisk.

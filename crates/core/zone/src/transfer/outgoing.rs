@@ -3,7 +3,9 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use portolan_proto::{Edns, Flags, HEADER_LEN, Name, Query, ReplyRecord, Rrset, RrsetRef, Rtype};
+use portolan_proto::{
+    Edns, Flags, HEADER_LEN, MAX_NAME, Name, Query, ReplyRecord, Rrset, RrsetRef, Rtype,
+};
 
 use crate::fields::RdataFieldKind;
 use crate::{Zone, ZoneDiff, fields};
@@ -75,8 +77,8 @@ struct MessageFull;
 struct CompressionOffsets {
     /// The offset of the apex, in the zone's own spelling.
     apex: Option<u16>,
-    /// The most recently written owner name and its offset.
-    owner: Option<(Name, u16)>,
+    /// The offset of the current owner, once it has been written.
+    owner: Option<u16>,
 }
 
 impl TransferEncoder {
@@ -135,9 +137,13 @@ impl TransferEncoder {
     /// Writes records until none remain or the message is full.
     fn write_records(&mut self, writer: &mut MessageWriter<'_>) -> Result<(), MessageFull> {
         loop {
+            let mut previous = None;
             while let Some((owner, set)) = self.queued.front() {
-                writer.write(owner, set.record(0))?;
-                self.queued.pop_front();
+                if previous.as_ref() != Some(owner) {
+                    writer.change_owner();
+                }
+                writer.write(owner.as_wire(), set.record(0))?;
+                previous = self.queued.pop_front().map(|(owner, _)| owner);
             }
             match &mut self.rest {
                 RemainingTransferContent::Names(cursor) => {
@@ -163,13 +169,15 @@ impl TransferEncoder {
 impl ZoneCursor {
     /// Writes records straight from the zone, until none remain or the message is full.
     fn write_records(&mut self, writer: &mut MessageWriter<'_>) -> Result<(), MessageFull> {
+        let mut buffer = [0; MAX_NAME];
         loop {
             let names = self.zone.tree().leaf_from(&self.from);
             let Some(last) = names.last() else {
                 return Ok(());
             };
             for node in names.iter().map(|entry| &entry.node) {
-                let owner = node.key.to_name(writer.apex);
+                writer.change_owner();
+                let owner = node.key.to_wire(writer.apex, &mut buffer);
                 let is_apex = node.key.octets().is_empty();
                 // The SOA is sent separately, at the start and the end.
                 let records = node
@@ -180,7 +188,7 @@ impl ZoneCursor {
                     .skip(self.written);
                 for record in records {
                     writer
-                        .write(&owner, record)
+                        .write(owner, record)
                         .inspect_err(|_| self.from = node.key.octets().to_vec())?;
                     self.written += 1;
                 }
@@ -211,8 +219,13 @@ impl<'a> MessageWriter<'a> {
         }
     }
 
+    /// Notes that the next record may have another owner than the last one.
+    fn change_owner(&mut self) {
+        self.offsets.owner = None;
+    }
+
     /// Appends a record. After an error, the message can only be finished.
-    fn write(&mut self, owner: &Name, record: &[u8]) -> Result<(), MessageFull> {
+    fn write(&mut self, owner: &[u8], record: &[u8]) -> Result<(), MessageFull> {
         let start = self.message.len();
         self.offsets
             .write(&mut self.message, owner, record, self.apex);
@@ -248,13 +261,12 @@ fn opt(query: &Edns<'_>) -> Vec<u8> {
 impl CompressionOffsets {
     /// Appends a record. Names at or below the apex are compressed against the apex, and a repeated
     /// owner against its previous occurrence.
-    fn write(&mut self, message: &mut Vec<u8>, owner: &Name, record: &[u8], apex: &Name) {
-        let before = self.owner.as_ref();
-        if let Some((_, at)) = before.filter(|(before, _)| before == owner) {
+    fn write(&mut self, message: &mut Vec<u8>, owner: &[u8], record: &[u8], apex: &Name) {
+        if let Some(at) = self.owner {
             message.extend_from_slice(&(POINTER | at).to_be_bytes());
         } else {
-            self.owner = pointer_offset(message.len()).map(|at| (owner.clone(), at));
-            self.write_name(message, owner.as_wire(), apex);
+            self.owner = pointer_offset(message.len());
+            self.write_name(message, owner, apex);
         }
         let rtype = RrsetRef::from_wire(record).rtype();
         // RFC 3597 §4: names in RDATA are compressed only in the types of RFC 1035.
