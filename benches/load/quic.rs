@@ -7,13 +7,16 @@ use std::time::Duration;
 use anyhow::Context as _;
 use portolan_testkit::wait::{TEST_TIMEOUT, clock};
 use quinn::crypto::rustls::QuicClientConfig;
-use quinn::{ClientConfig, Connection, Endpoint, RecvStream};
+use quinn::{ClientConfig, Connection, Endpoint, NoneTokenStore, RecvStream};
 use tokio::time::timeout;
 
 use super::encrypted::{self, CONNECTIONS, SHORTEST};
 use super::generator::QueryGenerator;
 use super::spec::LoadResults;
 use crate::names::ZONE;
+
+/// The most queries on one connection. Knot DNS 3.4 allows 1,024 streams, and never more.
+const MAX_STREAMS: usize = 1_000;
 
 /// Like [`encrypted::run_load`], with a stream for each query.
 pub(super) fn run_load(
@@ -34,7 +37,9 @@ async fn send_queries(
     length: Duration,
 ) -> anyhow::Result<LoadResults> {
     let crypto = QuicClientConfig::try_from(encrypted::client_config(Some("doq"))?)?;
-    let config = ClientConfig::new(Arc::new(crypto));
+    let mut config = ClientConfig::new(Arc::new(crypto));
+    // With the token of an earlier connection, Knot DNS 3.4 sends connection IDs that quinn rejects.
+    config.token_store(Arc::new(NoneTokenStore));
     let mut connections = Vec::new();
     for _ in 0..CONNECTIONS {
         let endpoint = Endpoint::client((Ipv4Addr::LOCALHOST, 0).into())?;
@@ -45,7 +50,10 @@ async fn send_queries(
 
     let start = clock();
     let mut counts = LoadResults::default();
-    while start.elapsed() < length {
+    for _ in 1..MAX_STREAMS {
+        if start.elapsed() >= length {
+            break;
+        }
         for (connection, response) in &mut connections {
             let frame = response.read_to_end(1_500).await?;
             counts.add(queries, frame.get(2..).context("an empty response")?);
