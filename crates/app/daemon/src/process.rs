@@ -3,6 +3,7 @@
 use std::backtrace::Backtrace;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use portolan_config::{LoadedConfig, LogLevel, ValidatedConfig};
 use portolan_telemetry::log;
@@ -44,12 +45,17 @@ pub(crate) fn new_metrics_registry(log: &LogGuard) -> anyhow::Result<MetricsRegi
     )?)
 }
 
+/// The time after which an idle thread for blocking work ends, and gives back its stack and its pages of the heap.
+/// These threads take turns, so with Tokio's 10 seconds, periodic work would keep all those of a burst alive.
+const BLOCKING_THREAD_KEEP_ALIVE: Duration = Duration::from_secs(1);
+
 /// Returns a builder for a multi-threaded runtime with named threads.
 pub(crate) fn runtime_builder(name: &str, threads: usize) -> Builder {
     let mut builder = Builder::new_multi_thread();
     builder
         .worker_threads(threads)
         .thread_name(name)
+        .thread_keep_alive(BLOCKING_THREAD_KEEP_ALIVE)
         .enable_all();
     builder
 }
