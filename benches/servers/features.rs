@@ -82,7 +82,9 @@ impl ForwarderFeature {
             Self::QueryHistory => format!("querylog {{\n store {HISTORY_DIRECTORY}\n}}\n"),
             Self::Household => {
                 let history = Self::QueryHistory.directives(upstream);
-                format!("blocklist {LIST_FILE} {{\n services {SERVICES_FILE}\n}}\n{history}")
+                format!(
+                    "blocklist {LIST_FILE} {{\n block_response nxdomain\n services {SERVICES_FILE}\n}}\n{history}"
+                )
             }
             Self::DenyForAll => "blocklist {\n deny ads.example.net\n}\n".to_owned(),
             Self::DenyForNamedClients => "clients {\n name kids-tablet 127.0.0.1\n}\n\
