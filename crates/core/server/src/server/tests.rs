@@ -232,7 +232,9 @@ fn an_evicted_connection_does_not_wait_for_its_client() {
     eventually(|| (evicted.get() == 1).then_some(())).expect("room is made");
     let acceptor = 1;
     let other = 1;
-    let left = eventually(|| (server.queries.tasks().len() == acceptor + other).then_some(()));
+    let of_udp_workers = 2;
+    let expected = acceptor + other + of_udp_workers;
+    let left = eventually(|| (server.queries.tasks().len() == expected).then_some(()));
     assert!(left.is_some(), "{} tasks", server.queries.tasks().len());
 }
 

@@ -63,7 +63,7 @@ fn a_client_with_too_many_connections_loses_its_own() {
 #[test]
 fn a_quic_connection_takes_the_memory_of_several_over_tls() {
     let mut connections = connections(100, 100);
-    connections.limits.encrypted_octets = 4 * TLS_OCTETS;
+    connections.limits.encrypted_octets = 5 * TLS_OCTETS;
     let open = |scheme| {
         let token = CancellationToken::new();
         let id = connections.add(client(1), Arc::default(), token.clone(), now());
@@ -84,11 +84,11 @@ fn a_quic_connection_takes_the_memory_of_several_over_tls() {
         );
         token
     };
-    let over_tls = [ServerBlockScheme::Tls; 4].map(open);
+    let over_tls = [ServerBlockScheme::Tls; 5].map(open);
     let closed = || over_tls.iter().filter(|token| token.is_cancelled()).count();
     assert_eq!(closed(), 0);
     open(ServerBlockScheme::Quic);
-    assert_eq!(closed(), 3);
+    assert_eq!(closed(), 4);
 }
 
 /// Creates a registry with the given total and per-client limits.
