@@ -100,11 +100,7 @@ impl QueryHistory {
     /// Returns the statistics, including the entries that can still change.
     pub(crate) fn statistics(&self, now_ms: u64) -> Statistics {
         let mut statistics = self.statistics.clone();
-        for chunk in self
-            .recent
-            .iter()
-            .filter_map(|recent| recent.builder.encode())
-        {
+        for chunk in self.recent.iter().filter_map(RecentEntries::encode) {
             chunk.for_each_entry(|entry| statistics.add(entry));
         }
         statistics.expire(now_ms, self.limits.max_age_ms);
@@ -113,7 +109,7 @@ impl QueryHistory {
 
     /// Returns all entries as segments, oldest first. The changeable entries form the last one.
     pub(crate) fn snapshot(&self) -> Vec<HistorySegment> {
-        let recent = self.recent.iter().filter_map(|it| it.builder.encode());
+        let recent = self.recent.iter().filter_map(RecentEntries::encode);
         let recent = HistorySegment {
             number: self.sealed.next_number,
             chunks: recent.collect(),
@@ -226,7 +222,7 @@ impl QueryHistory {
     }
 
     pub(crate) fn entry_count(&self) -> u64 {
-        let recent = self.recent.iter().map(|it| it.builder.rows.len() as u64);
+        let recent = self.recent.iter().map(RecentEntries::entry_count);
         let sealed = self.sealed.chunks().map(|chunk| chunk.header.entries);
         recent.chain(sealed).sum()
     }
@@ -245,7 +241,7 @@ impl QueryHistory {
     }
 
     fn seal_oldest(&mut self) {
-        if let Some(chunk) = self.recent.pop_front().and_then(|it| it.builder.encode()) {
+        if let Some(chunk) = self.recent.pop_front().and_then(|it| it.encode()) {
             chunk.for_each_entry(|entry| self.statistics.add(entry));
             self.sealed.append(chunk, &self.limits);
         }

@@ -174,14 +174,15 @@ impl SealedChunk {
         let strings = |section| ByteReader(section).strings().collect::<Vec<_>>();
         let parents = strings(sections.parents);
         let mut reader = ByteReader(sections.names);
-        let names = std::iter::from_fn(|| {
+        let mut names = Vec::with_capacity(self.header.entries.try_into().unwrap_or_default());
+        names.extend(std::iter::from_fn(|| {
             Some(SplitName {
                 label: reader.bytes()?,
                 parent: parents.get(reader.number::<usize>()?)?,
             })
-        });
+        }));
         ChunkTables {
-            names: names.collect(),
+            names,
             clients: strings(sections.clients),
             details: strings(sections.details),
             answers: strings(sections.answers),

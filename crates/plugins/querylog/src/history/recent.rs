@@ -1,12 +1,13 @@
 //! The most recent entries, whose counts can still rise.
 
 use std::hash::BuildHasher as _;
+use std::sync::{Arc, OnceLock};
 
 use foldhash::fast::RandomState;
 use hashbrown::HashTable;
 
 use super::builder::ChunkBuilder;
-use super::chunk::ChunkRow;
+use super::chunk::{ChunkRow, SealedChunk};
 use super::intern::INDEX_BYTES;
 use crate::entry::{EncodedEntry, QueryDetails};
 
@@ -16,7 +17,9 @@ pub(super) const REPEAT_WINDOW_MS: u64 = 60_000;
 /// The entries of at most one minute, indexed so that repeats are found.
 #[derive(Debug, Default)]
 pub(super) struct RecentEntries {
-    pub(super) builder: ChunkBuilder,
+    builder: ChunkBuilder,
+    /// The result of [`Self::encode`], until an entry changes. Each page of a search needs it.
+    encoded: OnceLock<Option<Arc<SealedChunk>>>,
     /// The positions of the rows, by their [`RepeatKey`].
     index: HashTable<u16>,
     hasher: RandomState,
@@ -49,12 +52,14 @@ impl RecentEntries {
         let span_ms = query.first_ms.saturating_sub(row.first_ms);
         row.span_ms = row.span_ms.max(span_ms.try_into().unwrap_or(u16::MAX));
         row.count = row.count.saturating_add(1);
+        self.encoded.take();
         true
     }
 
     pub(super) fn push(&mut self, entry: &EncodedEntry<'_>) {
         let position = u16::try_from(self.builder.rows.len()).unwrap_or(u16::MAX);
         self.builder.push(entry);
+        self.encoded.take();
         let builder = &self.builder;
         let hasher = &self.hasher;
         let hash = |position: &u16| {
@@ -73,7 +78,17 @@ impl RecentEntries {
         let mut encoded = Vec::new();
         QueryDetails { source, ..before }.write(&mut encoded);
         row.details = details.intern(&encoded);
+        self.encoded.take();
         Some(())
+    }
+
+    /// Returns the entries as they are now, or `None` if there are none.
+    pub(super) fn encode(&self) -> Option<Arc<SealedChunk>> {
+        self.encoded.get_or_init(|| self.builder.encode()).clone()
+    }
+
+    pub(super) fn entry_count(&self) -> u64 {
+        self.builder.rows.len() as u64
     }
 
     /// Returns whether an entry for a query at `now_ms` may be added, within `max_size` bytes.

@@ -37,6 +37,26 @@ fn repeats_make_one_entry_a_minute_with_exact_counts() {
 }
 
 #[test]
+fn recent_entries_are_encoded_again_only_after_a_change() {
+    let mut history = history(DEFAULT);
+    let chunk = |history: &QueryHistory| Arc::clone(&history.snapshot()[0].chunks[0]);
+    let counts = |history: &QueryHistory| {
+        let found = find(&history.snapshot(), HistoryFilter::default());
+        (found.entries, found.queries)
+    };
+    record(&mut history, 0, 1, "a.example");
+    assert!(Arc::ptr_eq(&chunk(&history), &chunk(&history)));
+    record(&mut history, 1, 1, "a.example");
+    assert_eq!(counts(&history), (1, 2));
+    record(&mut history, 2, 1, "b.example");
+    assert_eq!(counts(&history), (2, 3));
+
+    let before = chunk(&history);
+    history.set_source(history.last_id(), "a list");
+    assert_ne!(chunk(&history).as_bytes(), before.as_bytes());
+}
+
+#[test]
 fn another_client_name_type_or_outcome_is_not_a_repeat() {
     let mut history = history(SMALL);
     let client = RecordedClient {
