@@ -10,6 +10,7 @@ pub(crate) mod connections;
 mod dial;
 mod https;
 mod large_responses;
+mod prompt_ack;
 pub(crate) mod started;
 pub(crate) mod tcp;
 

@@ -34,6 +34,7 @@ use crate::upstream::stream::dial::{DialedStream, with_timeout};
 use crate::upstream::stream::large_responses::{
     LARGE_RESPONSES, LARGE_THRESHOLD, MemoryReservation, ResponseMemoryBudget,
 };
+use crate::upstream::stream::prompt_ack::AckRequest;
 
 /// Maximum number of pending queries on one connection.
 const MAX_WAITING: usize = 1024;
@@ -385,7 +386,7 @@ async fn drive(
     state.lock().open(dialed.local, Instant::now());
     let (reader, writer) = tokio::io::split(dialed.stream);
     let error = tokio::select! {
-        error = read(reader, &state) => error,
+        error = read(reader, &state, &dialed.ack) => error,
         error = write(writer, frames) => error,
         () = activity.wait_until_expired() => {
             ExchangeStepError::new(UpstreamExchangeStep::Read, ExchangeErrorKind::Closed)
@@ -395,11 +396,19 @@ async fn drive(
 }
 
 /// Reads messages until the connection ends.
-async fn read(reader: impl AsyncRead + Unpin, state: &Mutex<ConnectionState>) -> ExchangeStepError {
+async fn read(
+    reader: impl AsyncRead + Unpin,
+    state: &Mutex<ConnectionState>,
+    ack: &AckRequest,
+) -> ExchangeStepError {
     let mut reader = BufReader::new(reader);
     loop {
         match read_message(&mut reader, &LARGE_RESPONSES).await {
-            Ok(message) => state.lock().dispatch(message, Instant::now()),
+            Ok(message) => {
+                let mut state = state.lock();
+                state.dispatch(message, Instant::now());
+                ack.set(!state.waiting.is_empty());
+            }
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
                 return ExchangeStepError::new(
                     UpstreamExchangeStep::Read,
@@ -721,6 +730,7 @@ mod tests {
         std::future::ready(Ok(DialedStream {
             stream: Box::new(stream),
             local: None,
+            ack: AckRequest::default(),
         }))
     }
 

@@ -206,6 +206,7 @@ mod tests {
 
     use super::*;
     use crate::upstream::stream::dial::DialedStream;
+    use crate::upstream::stream::prompt_ack::AckRequest;
 
     #[tokio::test]
     async fn queries_share_a_connection_until_it_is_full() {
@@ -326,6 +327,7 @@ mod tests {
             Ok(DialedStream {
                 stream: Box::new(near),
                 local: None,
+                ack: AckRequest::default(),
             })
         };
         let (connection, driver) = PipelinedConnection::new(dialed, limits);

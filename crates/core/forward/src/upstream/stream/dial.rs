@@ -15,6 +15,7 @@ use tokio_rustls::rustls::HandshakeKind;
 use crate::metrics::HandshakeMetrics;
 use crate::upstream::error::{ExchangeErrorKind, ExchangeStepError, UpstreamExchangeStep};
 use crate::upstream::exchange::UpstreamEndpoints;
+use crate::upstream::stream::prompt_ack::{AckRequest, PromptAckReader};
 use crate::upstream::target::TlsPeer;
 
 /// Opens TCP or TLS connections to one upstream.
@@ -37,6 +38,8 @@ pub(crate) struct TlsHandshaker {
 pub(crate) struct DialedStream {
     pub(crate) stream: Box<dyn ByteStream>,
     pub(crate) local: Option<SocketAddr>,
+    /// Has an effect only without TLS, whose servers rarely hold back responses.
+    pub(crate) ack: AckRequest,
 }
 
 impl UpstreamDialer {
@@ -49,11 +52,16 @@ impl UpstreamDialer {
             .await?
             .map_err(dial_error)?;
         let local = stream.local_addr().ok();
+        let ack = AckRequest::default();
         let stream: Box<dyn ByteStream> = match &self.handshake {
-            None => Box::new(stream),
+            None => {
+                let (half, writer) = stream.into_split();
+                let request = ack.clone();
+                Box::new(tokio::io::join(PromptAckReader { half, request }, writer))
+            }
             Some(handshake) => Box::new(with_timeout(step_timeout, handshake.run(stream)).await??),
         };
-        Ok(DialedStream { stream, local })
+        Ok(DialedStream { stream, local, ack })
     }
 
     /// Opens a TLS connection that has negotiated HTTP/2.
