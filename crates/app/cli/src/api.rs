@@ -56,8 +56,8 @@ pub(crate) fn search_path(
 }
 
 /// Prints the list at `path` from the position `after`, each page as soon as it has arrived, and returns
-/// the number of items. `format` returns a heading and the rows. With `--json`, the caller handles
-/// pagination, so this prints one page.
+/// the number of items. `format` sees every page, and returns a heading and the rows. With `--json`,
+/// the caller handles pagination, so this prints one page.
 pub(crate) fn show_pages<T: DeserializeOwned>(
     options: &ServerOptions,
     server: &ServerConnectionArgs,
@@ -68,10 +68,11 @@ pub(crate) fn show_pages<T: DeserializeOwned>(
     let address = AdminApiAddress::find(options, server.at.as_deref())?;
     let mut count = 0;
     read_pages(&address, path, after, |page: ListPage<T>, body| {
+        let lines = format(&page);
         if server.json {
             print(body);
         } else {
-            show_part(&format(&page), count == 0);
+            show_part(&lines, count == 0);
         }
         count += page.items.len();
         if server.json { None } else { page.next }
