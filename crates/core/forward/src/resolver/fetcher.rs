@@ -325,17 +325,20 @@ impl UpstreamFetcher {
         let _permit = self.acquire_permit()?;
         // One deadline for all stanzas, since clients do not wait any longer.
         let deadline = tokio::time::Instant::now() + TOTAL_BUDGET;
-        let mut last_answer: Option<ForwardAnswer> = None;
+        // Boxed because few answers fall through, and it would enlarge the future of every waiting query.
+        let mut last_answer: Option<Box<ForwardAnswer>> = None;
         for stanza in self.usable_stanzas(question) {
             let late = LateAnswerCacher::new(self, question, generation);
             let exchange = stanza.exchange(question, deadline, late).await?;
             if !exchange.falls_through {
                 return Ok(exchange.answer);
             }
-            last_answer = Some(exchange.answer);
+            last_answer = Some(Box::new(exchange.answer));
         }
         // The last stanza has nothing to fall through to.
-        last_answer.ok_or_else(ForwardError::no_stanza)
+        last_answer
+            .map(|answer| *answer)
+            .ok_or_else(ForwardError::no_stanza)
     }
 }
 

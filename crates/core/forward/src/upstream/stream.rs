@@ -156,7 +156,6 @@ impl StreamTransport {
     ) -> Result<ExchangeResponse, ExchangeError> {
         match &self.protocol {
             StreamProtocol::Tcp(stream) => {
-                let resumed = resumed.and_then(|exchange| exchange.query.into_tcp());
                 stream
                     .exchange(question, edns, resumed, round_trip, deadline)
                     .await

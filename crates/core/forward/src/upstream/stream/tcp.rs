@@ -25,6 +25,7 @@ use crate::upstream::round_trip::RttEstimate;
 use crate::upstream::stream::connection::{DIAL_TIMEOUT, PipelinedConnection, PipelinedQuery};
 use crate::upstream::stream::connections::{ChosenConnection, ConnectionPool};
 use crate::upstream::stream::dial::UpstreamDialer;
+use crate::upstream::stream::started::StartedStreamExchange;
 
 /// Maximum number of times that a query is retried because its connection was closed.
 const MAX_CONNECTIONS_LOST: u32 = 2;
@@ -74,55 +75,83 @@ impl TcpTransport {
     }
 
     /// Sends a query, or continues a `resumed` one, and waits for its response until `deadline`.
+    /// Thousands of these futures may wait at once, so the queued query is stored in them only once.
     pub(super) async fn exchange(
         &self,
         question: &Question,
         edns: bool,
-        mut resumed: Option<SentTcpQuery>,
+        mut resumed: Option<Box<StartedStreamExchange>>,
         round_trip: Option<RttEstimate>,
         deadline: ExchangeDeadline,
     ) -> Result<ExchangeResponse, ExchangeError> {
         let mut lost = 0;
         loop {
-            let sent = resumed
-                .take()
-                .map_or_else(|| self.send(question, edns, Instant::now()), Ok);
-            let (chosen, result) = match sent {
-                Ok(SentTcpQuery { mut chosen, query }) => {
-                    let sent = query.sent;
-                    let frame = |id| self.encode_frame(question, id, edns);
-                    let activity = Arc::clone(&chosen.connection.activity);
-                    let result = activity
-                        .run_until(
-                            sent,
-                            deadline,
-                            pin!(self.await_or_replace(&mut chosen, query, frame, round_trip)),
-                        )
-                        .await;
-                    (chosen, result)
+            let SentTcpQuery {
+                mut chosen,
+                mut query,
+            } = match self.resume_or_send(resumed.take(), question, edns) {
+                Ok(sent) => sent,
+                Err((chosen, error)) => {
+                    self.allow_retry(error, &chosen, &mut lost)?;
+                    continue;
                 }
-                Err((chosen, error)) => (chosen, Err(error)),
             };
+
+            let frame = |id| self.encode_frame(question, id, edns);
+            let activity = Arc::clone(&chosen.connection.activity);
+            let result = activity
+                .run_until(
+                    query.sent,
+                    deadline,
+                    pin!(self.await_or_replace(&mut chosen, &mut query, frame, round_trip)),
+                )
+                .await;
+            drop(query);
 
             match result.and_then(|(id, octets)| parse_response(octets, question, id, edns)) {
                 Ok(message) => {
                     let reused = self.complete(chosen, &message);
                     return Ok(ExchangeResponse { message, reused });
                 }
-                Err(error) if lost < MAX_CONNECTIONS_LOST && may_retry(&error, &chosen) => {
-                    self.connections.record_lost_query(&chosen.connection);
-                    lost += 1;
-                }
-                Err(error) => return Err(self.exchange_error(error, &chosen.connection)),
+                Err(error) => self.allow_retry(error, &chosen, &mut lost)?,
             }
         }
+    }
+
+    /// Returns the query of a `resumed` exchange, or else queues a new one.
+    fn resume_or_send(
+        &self,
+        resumed: Option<Box<StartedStreamExchange>>,
+        question: &Question,
+        edns: bool,
+    ) -> Result<SentTcpQuery, (ChosenConnection, ExchangeStepError)> {
+        match resumed.and_then(|exchange| exchange.query.into_tcp()) {
+            Some(sent) => Ok(sent),
+            None => self.send(question, edns, Instant::now()),
+        }
+    }
+
+    /// Counts one more `lost` connection if a query that failed on the `chosen` one may be sent again.
+    /// Otherwise, returns the error of the exchange.
+    fn allow_retry(
+        &self,
+        error: ExchangeStepError,
+        chosen: &ChosenConnection,
+        lost: &mut u32,
+    ) -> Result<(), ExchangeError> {
+        if *lost == MAX_CONNECTIONS_LOST || !may_retry(&error, chosen) {
+            return Err(self.exchange_error(error, &chosen.connection));
+        }
+        self.connections.record_lost_query(&chosen.connection);
+        *lost += 1;
+        Ok(())
     }
 
     /// Like [`Self::await_past_others`], but also replaces the connection if it goes silent.
     async fn await_or_replace(
         &self,
         chosen: &mut ChosenConnection,
-        pending: PipelinedQuery,
+        pending: &mut PipelinedQuery,
         frame: impl Fn(u16) -> Vec<u8>,
         round_trip: Option<RttEstimate>,
     ) -> Result<(u16, Vec<u8>), ExchangeStepError> {
@@ -153,7 +182,7 @@ impl TcpTransport {
     async fn await_past_others(
         &self,
         chosen: &mut ChosenConnection,
-        mut pending: PipelinedQuery,
+        pending: &mut PipelinedQuery,
         frame: impl Fn(u16) -> Vec<u8>,
         stall_timeout: Duration,
     ) -> Result<(u16, Vec<u8>), ExchangeStepError> {
