@@ -27,7 +27,7 @@ fn list_may_follow_each_listing_command_and_each_obeys_portolan_at() -> anyhow::
     output("flush a.test")?;
     assert_eq!(output("record ls")?, output("records")?);
     for command in
-        "records clients client group token block members upstreams pools publish queries"
+        "records clients containers client group token block members upstreams pools publish queries"
             .split(' ')
     {
         assert_eq!(output(&format!("{command} list"))?, output(command)?);

@@ -7,7 +7,14 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 use crate::plugin::PluginDefinition;
 
 /// The built-in commands that print a list.
-const LISTING_COMMANDS: [&str; 5] = ["records", "clients", "members", "upstreams", "pools"];
+const LISTING_COMMANDS: [&str; 6] = [
+    "records",
+    "clients",
+    "containers",
+    "members",
+    "upstreams",
+    "pools",
+];
 
 /// Returns whether people may type `word` after a command that prints a list anyway.
 pub(crate) fn is_list_word(word: &str) -> bool {

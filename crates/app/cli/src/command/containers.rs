@@ -4,7 +4,9 @@ use portolan_daemon::ServerOptions;
 use portolan_inspection::containers::{ContainerItem, ContainerList};
 
 use crate::admin_client::AdminApiAddress;
-use crate::api::{PAGE_SIZE, ServerConnectionArgs, api_path, read_pages, show_lines, show_part};
+use crate::api::{
+    PAGE_SIZE, ServerConnectionArgs, api_path, read_pages, search_text, show_lines, show_part,
+};
 use crate::show::columns::table;
 use crate::terminal::{print, print_error};
 
@@ -28,14 +30,16 @@ struct Remarks {
 /// Runs `portolan containers`.
 pub(super) fn run(options: &ServerOptions, args: &ContainersArgs) -> anyhow::Result<u8> {
     let address = AdminApiAddress::find(options, args.server.at.as_deref())?;
-    let search = ("q", args.text.as_ref());
+    let limit = PAGE_SIZE.to_string();
+    let first_page = |text| api_path("containers", &[("q", text), ("limit", Some(&limit))]);
+    let typed = args.text.as_ref();
+    let text = search_text(options, &args.server, typed, &first_page(typed))?;
     if args.server.json {
-        print(&address.get(&api_path("containers", &[search]))?);
+        print(&address.get(&api_path("containers", &[("q", text.as_ref())]))?);
         return Ok(0);
     }
 
-    let limit = PAGE_SIZE.to_string();
-    let path = api_path("containers", &[search, ("limit", Some(&limit))]);
+    let path = first_page(text.as_ref());
     let mut count = 0;
     let mut remarks = Remarks::default();
     read_pages(&address, &path, None, |page: ContainerList, _| {
@@ -51,10 +55,11 @@ pub(super) fn run(options: &ServerOptions, args: &ContainersArgs) -> anyhow::Res
     })?;
     show_lines(&remarks.into_lines());
     if count == 0 {
-        print_error(match args.text {
+        let message = match text {
             Some(_) => "No container matches.",
             None => "No containers found. portolan status shows whether an engine is connected.",
-        });
+        };
+        print_error(message);
     }
     Ok(0)
 }
