@@ -38,7 +38,7 @@ pub(crate) struct TlsHandshaker {
 pub(crate) struct DialedStream {
     pub(crate) stream: Box<dyn ByteStream>,
     pub(crate) local: Option<SocketAddr>,
-    /// Has an effect only without TLS, whose servers rarely hold back responses.
+    /// The handle that requests a prompt acknowledgement. It has no effect with TLS, whose servers rarely hold back responses.
     pub(crate) ack: AckRequest,
 }
 

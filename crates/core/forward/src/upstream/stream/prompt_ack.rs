@@ -36,7 +36,8 @@ impl AsyncRead for PromptAckReader {
     ) -> Poll<io::Result<()>> {
         let progress = Pin::new(&mut self.half).poll_read(context, buffer);
         if progress.is_pending() && self.request.0.swap(false, Ordering::Relaxed) {
-            self.half.as_ref().set_quickack(true)?;
+            // If the system refuses, the responses only arrive later.
+            drop(self.half.as_ref().set_quickack(true));
         }
         progress
     }

@@ -92,7 +92,7 @@ impl TcpTransport {
             } = match self.resume_or_send(resumed.take(), question, edns) {
                 Ok(sent) => sent,
                 Err((chosen, error)) => {
-                    self.allow_retry(error, &chosen, &mut lost)?;
+                    self.record_loss_or_fail(error, &chosen, &mut lost)?;
                     continue;
                 }
             };
@@ -106,6 +106,7 @@ impl TcpTransport {
                     pin!(self.await_or_replace(&mut chosen, &mut query, frame, round_trip)),
                 )
                 .await;
+            // The connection counts as busy for as long as the query exists.
             drop(query);
 
             match result.and_then(|(id, octets)| parse_response(octets, question, id, edns)) {
@@ -113,7 +114,7 @@ impl TcpTransport {
                     let reused = self.complete(chosen, &message);
                     return Ok(ExchangeResponse { message, reused });
                 }
-                Err(error) => self.allow_retry(error, &chosen, &mut lost)?,
+                Err(error) => self.record_loss_or_fail(error, &chosen, &mut lost)?,
             }
         }
     }
@@ -133,7 +134,7 @@ impl TcpTransport {
 
     /// Counts one more `lost` connection if a query that failed on the `chosen` one may be sent again.
     /// Otherwise, returns the error of the exchange.
-    fn allow_retry(
+    fn record_loss_or_fail(
         &self,
         error: ExchangeStepError,
         chosen: &ChosenConnection,
