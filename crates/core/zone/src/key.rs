@@ -40,7 +40,7 @@ impl NameSortKey {
         Name::from_wire(self.to_wire(apex, &mut [0; MAX_NAME])).unwrap_or_else(|_| apex.clone())
     }
 
-    /// Like [`Self::to_name`], but only writes the name to `buffer`.
+    /// Returns the name in wire form, using `buffer` unless it is the apex.
     pub(crate) fn to_wire<'a>(&self, apex: &'a Name, buffer: &'a mut [u8; MAX_NAME]) -> &'a [u8] {
         self.wire_below(apex, buffer).unwrap_or(apex.as_wire())
     }

@@ -56,7 +56,7 @@ struct ZoneCursor {
     /// The name tree key from which names remain.
     from: Vec<u8>,
     /// The number of records of the first remaining name that have been written.
-    written: usize,
+    records_sent: usize,
 }
 
 /// A message that is being filled with records.
@@ -89,7 +89,7 @@ impl TransferEncoder {
                 let cursor = ZoneCursor {
                     zone: Arc::clone(&zone),
                     from: Vec::new(),
-                    written: 0,
+                    records_sent: 0,
                 };
                 (zone, RemainingTransferContent::Names(cursor))
             }
@@ -185,14 +185,15 @@ impl ZoneCursor {
                     .iter()
                     .filter(|set| !is_apex || set.rtype() != Rtype::SOA)
                     .flat_map(|set| set.rotated(0))
-                    .skip(self.written);
+                    .skip(self.records_sent);
                 for record in records {
-                    writer
-                        .write(owner, record)
-                        .inspect_err(|_| self.from = node.key.octets().to_vec())?;
-                    self.written += 1;
+                    if let Err(full) = writer.write(owner, record) {
+                        self.from = node.key.octets().to_vec();
+                        return Err(full);
+                    }
+                    self.records_sent += 1;
                 }
-                self.written = 0;
+                self.records_sent = 0;
             }
             // Appending a zero gives the smallest key after this one.
             self.from = [last.node.key.octets(), &[0]].concat();
@@ -206,12 +207,12 @@ impl<'a> MessageWriter<'a> {
         let mut message = Vec::with_capacity(MAX_MESSAGE_BYTES);
         message.extend_from_slice(head);
         // RFC 5936 §3.4: the case of names must be preserved, and the question may use a different case.
-        let is_asked_alike = head.get(HEADER_LEN..head.len() - 4) == Some(apex.as_wire());
+        let question_matches_apex = head.get(HEADER_LEN..head.len() - 4) == Some(apex.as_wire());
         Self {
             message,
             apex,
             offsets: CompressionOffsets {
-                apex: is_asked_alike.then_some(QNAME_OFFSET),
+                apex: question_matches_apex.then_some(QNAME_OFFSET),
                 owner: None,
             },
             count: 0,
