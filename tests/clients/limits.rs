@@ -40,6 +40,7 @@ fn ten_thousand_addresses_use_bounded_memory_and_few_ptr_queries() -> anyhow::Re
         Ok(())
     })?;
     let growth = lan.server.process.anonymous_kib()?.saturating_sub(before);
+    eprintln!("{growth} KiB more");
     ensure!(growth < MAX_GROWTH, "{growth} KiB");
     router.wait_for_line("query[PTR]")?;
     // The forwarder may repeat a query that is not answered at once, so count the names.

@@ -32,6 +32,7 @@ fn ensure_list_is_served(server: &TestServer) -> anyhow::Result<()> {
         server.ports.await_address(name, [192, 0, 2, last])?;
     }
     let kib = server.process.anonymous_kib()?;
+    eprintln!("{kib} KiB");
     ensure!(kib < 20_000, "{kib} KiB");
     Ok(())
 }

@@ -160,6 +160,7 @@ fn timing_a_flood_of_garbage_from_one_of_two_loses_nothing() -> anyhow::Result<(
     assert!(hostile.count() > 0, "nobody asked it");
     // The resident size would include as much of the debug binary as the kernel chooses to map.
     let memory = server.process.anonymous_kib()?;
+    eprintln!("{memory} KiB");
     assert!(memory < 20_000, "{memory} KiB");
     Ok(())
 }

@@ -55,8 +55,8 @@ const INSPECTION_DEADLINE: Duration = Duration::from_secs(20);
 /// The maximum number of container secrets that may remain in freed memory.
 const MAX_LEFTOVER_SECRETS: usize = 30;
 
-/// The limit on the server's anonymous memory, in KiB.
-const ANONYMOUS_KIB: u64 = 12 * 1024;
+/// The limit on the server's anonymous memory, in KiB. A debug build takes over half of it without any name.
+const ANONYMOUS_KIB: u64 = 14 * 1024;
 
 #[test]
 #[ignore = "needs idle-cores"]

@@ -97,6 +97,7 @@ fn ten_thousand_exited_jobs_cost_little_and_displace_no_service() -> anyhow::Res
     inspections.retain(|path| path.starts_with("/containers/") && path.ends_with("/json"));
     ensure!(inspections.is_empty(), "{inspections:?}");
     let resident = server.process.anonymous_kib()?;
+    eprintln!("{resident} KiB resident");
     ensure!(resident < ANONYMOUS_KIB, "{resident} KiB resident");
 
     control.stop("web");
