@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use super::fixture::{NameSite, PUBLIC_ADDRESS, PUBLIC_TEXT};
 use crate::console::dynamic::fixture::{OWN_ORIGIN, TOKEN};
+use crate::publish::mock::MockProviders;
 
 const WWW: &str = "www.example.org";
 
@@ -174,6 +175,22 @@ fn within_a_zone_the_command_says_that_the_zone_answers() -> anyhow::Result<()> 
     let said = site.output(KEEP_PUBLIC)?;
     ensure!(said.contains("The zone directive answers first."), "{said}");
     site.expect(&[(WWW, A, LOCAL_ADDRESS)])
+}
+
+#[test]
+#[ignore = "needs python"]
+fn a_custom_record_is_published_until_its_name_is_kept_public() -> anyhow::Result<()> {
+    let mock = MockProviders::start()?;
+    let publisher = mock.directive("webhook", "zone example.org\nnames all\nlinger 0s");
+    let site = start(&publisher)?;
+    site.output("record set www.example.org A 10.0.0.2")?;
+    mock.await_values("webhook", "www", "A 10.0.0.2")?;
+
+    site.output("record delete www.example.org")?;
+    site.output(KEEP_PUBLIC)?;
+    site.output("record set nas.example.org A 10.0.0.3")?;
+    mock.await_values("webhook", "nas", "A 10.0.0.3")?;
+    mock.await_values("webhook", "www", "")
 }
 
 /// Starts a server with more `directives`, in which a container has `*.example.org`.
