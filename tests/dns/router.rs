@@ -208,7 +208,10 @@ fn all_queries_succeed_during_container_churn() -> anyhow::Result<()> {
                 &format!("s{number}.ilude.com"),
             ));
         }
-        await_name(&server, "s4.ilude.com", true);
+        // The containers are inspected concurrently, so their names appear in any order.
+        for number in 0..5 {
+            await_name(&server, &format!("s{number}.ilude.com"), true);
+        }
         let router = DnsmasqRouter::start(server.addr(), upstream.addr(), further)?;
         for round in 0..200 {
             // A restarting container keeps its name while others are created and destroyed.
