@@ -41,10 +41,10 @@ fn timing_hundred_containers_in_ten_seconds_cause_at_most_four_notifies() -> any
     });
     let started = clock();
     let (server, _) = serve("", &lines)?;
-    let serial_with = |name: &str| {
+    let serial_with = |names: &[String]| {
         eventually(|| {
             let zone = dig(server.addr(), &["example.org", "axfr", "+noall", "+answer"])?;
-            ensure!(zone.contains(name), "{zone}");
+            ensure!(names.iter().all(|name| zone.contains(name)), "{zone}");
             Ok(zone
                 .split_whitespace()
                 .nth(6)
@@ -52,19 +52,21 @@ fn timing_hundred_containers_in_ten_seconds_cause_at_most_four_notifies() -> any
                 .parse::<u32>()?)
         })
     };
-    let first = serial_with("ns.example.org")?;
+    let first = serial_with(&["ns.example.org".to_owned()])?;
 
     let begin = clock();
+    let mut names = Vec::new();
     for number in 0..100 {
         pause((Duration::from_millis(100) * number).saturating_sub(begin.elapsed()));
         let name = format!("n{number}.example.org");
         engine
             .control()
             .run(container(&format!("c{number}"), &name));
+        names.push(name);
     }
 
     // There is at most one version per second, and the serial follows the clock.
-    let last = serial_with("n99.example.org")?;
+    let last = serial_with(&names)?;
     ensure!(
         (2..=started.elapsed().as_secs() + 2).contains(&u64::from(last - first)),
         "{first} to {last} in {:?}",
