@@ -179,7 +179,7 @@ fn within_a_zone_the_command_says_that_the_zone_answers() -> anyhow::Result<()> 
 
 #[test]
 #[ignore = "needs python"]
-fn a_custom_record_is_published_until_its_name_is_kept_public() -> anyhow::Result<()> {
+fn custom_records_are_published_but_a_name_kept_public_is_not() -> anyhow::Result<()> {
     let mock = MockProviders::start()?;
     let publisher = mock.directive("webhook", "zone example.org\nnames all\nlinger 0s");
     let site = start(&publisher)?;
