@@ -412,12 +412,13 @@ impl ResponseCache {
 /// # Insertion
 impl ResponseCache {
     /// Caches a response if it is cacheable, and sets its TTLs to those that the cache will serve.
-    /// An uncacheable response removes the older entries. `epoch` returns the time in seconds
-    /// since 1970. Returns the kind of the new entry, if any.
+    /// `max_ttl` overrules the configured minimum. An uncacheable response removes the older entries.
+    /// `epoch` returns the time in seconds since 1970. Returns the kind of the new entry, if any.
     pub(crate) fn store_response(
         &self,
         query: &QueryKey,
         message: &mut Message,
+        max_ttl: u32,
         now: Instant,
         epoch: impl FnOnce() -> u32,
     ) -> Option<CachedResponseKind> {
@@ -434,9 +435,10 @@ impl ResponseCache {
             self.supersede(key, message);
             return None;
         };
+        let ttl = ttl.min(Duration::from_secs(max_ttl.into()));
         // The first client gets the TTLs that the next ones get from the cache.
         if !ttl.is_zero() {
-            self.bound_ttls(kind, message);
+            self.bound_ttls(kind, message, max_ttl);
         }
         self.insert(key.clone(), message.clone(), kind, ttl, now);
         Some(kind)
@@ -552,8 +554,8 @@ impl ResponseCache {
         Some((kind, Duration::from_secs(limits.bound(ttl).into())))
     }
 
-    /// Clamps the TTLs of a cached response to the configured limits.
-    fn bound_ttls(&self, kind: CachedResponseKind, message: &mut Message) {
+    /// Clamps the TTLs of a cached response to the configured limits, and to `max_ttl`.
+    fn bound_ttls(&self, kind: CachedResponseKind, message: &mut Message, max_ttl: u32) {
         let Some(limits) = self.ttl_limits(kind) else {
             return;
         };
@@ -563,7 +565,7 @@ impl ResponseCache {
         {
             message.cap_ttls(Section::Authority, minimum);
         }
-        message.map_ttls(|ttl| limits.bound(ttl));
+        message.map_ttls(|ttl| limits.bound(ttl).min(max_ttl));
     }
 
     /// Returns the TTL limits for a kind of response, or `None` for failures.

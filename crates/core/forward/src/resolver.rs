@@ -1,5 +1,6 @@
 //! The resolver of a server block: a cache in front of its `forward` stanzas.
 
+mod challenges;
 mod fetcher;
 pub(crate) mod in_flight;
 mod inline_query;
@@ -21,6 +22,7 @@ use tokio::task::JoinHandle;
 
 use crate::cache::{CacheEntry, CacheLookup};
 use crate::query_key::QueryKey;
+use crate::resolver::challenges::ChallengeNames;
 use crate::resolver::loops::LoopDetector;
 use crate::special_use::SpecialUseZoneKind;
 use crate::stanza::table::StanzaTable;
@@ -82,6 +84,7 @@ impl Resolver {
                 context: context.clone(),
                 in_flight: Arc::default(),
                 loops: LoopDetector::default(),
+                challenges: ChallengeNames::default(),
             }),
         }
     }

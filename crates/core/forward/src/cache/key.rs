@@ -50,6 +50,18 @@ impl CacheKey {
         }
     }
 
+    /// Returns the key of another question with the same flags and options.
+    pub(crate) fn with_question(&self, name: Name, qtype: Rtype) -> Self {
+        Self {
+            name,
+            parameters: QueryParameters {
+                qtype,
+                ..self.parameters
+            },
+            options: self.options.clone(),
+        }
+    }
+
     #[inline]
     pub(crate) fn borrowed(&self) -> CacheKeyRef<'_> {
         CacheKeyRef {

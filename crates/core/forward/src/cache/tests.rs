@@ -923,7 +923,7 @@ impl CacheFixture {
         let mut message = Message::parse(reply.build()).unwrap();
         let key = QueryKey::new(question);
         self.0
-            .store_response(&key, &mut message, self.at(at), || EPOCH);
+            .store_response(&key, &mut message, u32::MAX, self.at(at), || EPOCH);
         message
     }
 

@@ -4,11 +4,12 @@ use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use portolan_proto::{Class, Flags, Message};
+use portolan_proto::{Class, Flags, Message, Rtype};
 use portolan_runtime::clock;
 use portolan_runtime::clock::wrapping_seconds;
 use tokio::sync::SemaphorePermit;
 
+use super::challenges::{CHALLENGE_TTL, ChallengeNames};
 use super::in_flight::{InFlightQueries, UpstreamFetchResult};
 use super::loop_timer::LoopCheckTimer;
 use super::loops::{CLIENT_CHECK_DELAY, LoopDetector, QueryOrigin, UPSTREAM_CHECK_DELAY};
@@ -40,6 +41,7 @@ pub(super) struct UpstreamFetcher {
     /// The queries in flight, for deduplication.
     pub(super) in_flight: Arc<InFlightQueries>,
     pub(super) loops: LoopDetector,
+    pub(super) challenges: ChallengeNames,
 }
 
 /// Caches an answer that arrives after the deadline, for the benefit of the next client.
@@ -241,7 +243,7 @@ impl UpstreamFetcher {
         outcome
     }
 
-    /// Caches an upstream's response.
+    /// Caches an upstream's response, and gives it the TTLs that clients get.
     pub(super) fn cache_response(
         &self,
         key: &QueryKey,
@@ -249,17 +251,35 @@ impl UpstreamFetcher {
         message: &mut Message,
         now: Instant,
     ) {
+        let max_ttl = self.limit_challenge(&key.cache_key, message);
+
         // If the host uses this server for DNS, a stale answer would hide that an upstream has moved.
         if self.stanzas.upstream_names.contains(&key.cache_key.name) {
             return;
         }
 
         self.update_cache(&key.cache_key, generation, |cache| {
-            let kind = cache.store_response(key, message, now, wrapping_seconds);
+            let kind = cache.store_response(key, message, max_ttl, now, wrapping_seconds);
             if kind == Some(CachedResponseKind::Failure) {
                 tracing::debug!(plugin = "cache", "failure cached");
             }
         });
+    }
+
+    /// Shortens the TTLs of a response if it is about an ACME challenge. Returns their limit.
+    fn limit_challenge(&self, key: &CacheKey, message: &mut Message) -> u32 {
+        if !self.challenges.contains(&key.name, key.parameters.qtype) {
+            return u32::MAX;
+        }
+        message.map_ttls(|ttl| ttl.min(CHALLENGE_TTL));
+
+        // A target may have been cached before it was known as one.
+        for target in self.challenges.add_targets(message) {
+            if let Some(cache) = &self.cache {
+                cache.remove(&key.with_question(target, Rtype::TXT));
+            }
+        }
+        CHALLENGE_TTL
     }
 
     /// Modifies the cache through the given closure, unless the cache has been flushed since the

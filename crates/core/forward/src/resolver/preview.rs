@@ -5,6 +5,7 @@ use std::time::Instant;
 
 use portolan_proto::Name;
 
+use super::challenges::ChallengeNames;
 use super::loops::LoopDetector;
 use super::{Resolver, UpstreamFetcher};
 use crate::{PeekedCacheAnswer, Question, UpstreamStatus};
@@ -31,6 +32,7 @@ impl Resolver {
                 context: self.fetcher.context.clone(),
                 in_flight: Arc::default(),
                 loops: LoopDetector::default(),
+                challenges: ChallengeNames::default(),
             }),
         }
     }

@@ -460,7 +460,7 @@ async fn shutdown_ends_refreshes() {
 }
 
 /// Builds a resolver with one upstream and a cache.
-async fn with_cache(
+pub(crate) async fn with_cache(
     upstream: &FakeUpstream,
     change: impl FnOnce(&mut CacheConfig),
 ) -> ResolverFixture {
@@ -469,7 +469,7 @@ async fn with_cache(
     ResolverFixture::with_stanzas(Some(cache), &[config(&[upstream], |_| {})]).await
 }
 
-/// Serves stale answers as the shipped Corefiles do.
+/// Serves addresses that have just expired at once, and verifies other stale answers.
 fn immediate_addresses(config: &mut CacheConfig) {
     config.serve_stale = Some(ServeStaleConfig {
         duration: Duration::from_hours(24),
@@ -493,7 +493,7 @@ async fn ttl(setup: &ResolverFixture, question: &Question) -> u32 {
 }
 
 /// Returns the instant `seconds` from now.
-fn in_seconds(seconds: u64) -> std::time::Instant {
+pub(crate) fn in_seconds(seconds: u64) -> std::time::Instant {
     (Instant::now() + Duration::from_secs(seconds)).into_std()
 }
 

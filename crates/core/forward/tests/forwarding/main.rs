@@ -9,6 +9,7 @@
 
 mod bogus;
 mod caching;
+mod challenges;
 mod conditions;
 mod connections;
 mod edns;
