@@ -1,4 +1,4 @@
-//! Names whose redirection affects far more than one service.
+//! Public suffixes, and names whose redirection affects far more than one service.
 //!
 //! Sources that are not fully trusted, such as container labels, use
 //! [`SensitiveNameKind::classify`] to find them. Public suffixes come from the [Public Suffix
@@ -6,8 +6,11 @@
 
 #![forbid(unsafe_code)]
 
+mod top_level;
+
 use portolan_proto::Name;
 use psl::{List, Psl as _};
+pub use top_level::OwnTopLevelDomains;
 
 /// The reason why serving a domain name is a security risk, as it is for `localhost` or `wpad`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

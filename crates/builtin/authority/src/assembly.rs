@@ -382,6 +382,7 @@ impl ZoneAssembler {
         }
 
         for (apex, zone) in directive_zones.iter() {
+            self.names.record_zone(apex);
             let origin = origins.get(apex).copied().unwrap_or_default();
             let admitted = zone.and_then(|base| self.admit(base, restructured.contains(apex)));
             let known = if restructured.contains(apex) {

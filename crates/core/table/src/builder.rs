@@ -26,9 +26,9 @@ use crate::listing::explain;
 use crate::packed::PackedRows;
 use crate::snapshot::LayerLookupParams;
 use crate::{
-    EarlierNames, NameChange, NameCounts, RecordServingStatus, RecordSource, RecordTable,
-    SourceRecordsUpdate, TableLayerId, TableLayerOptions, TableLayerStats, TableRecordListing,
-    TableSnapshot, TableStats,
+    EarlierNames, NameChange, NameCounts, NameHistory, RecordServingStatus, RecordSource,
+    RecordTable, SourceRecordsUpdate, TableLayerId, TableLayerOptions, TableLayerStats,
+    TableRecordListing, TableSnapshot, TableStats,
 };
 
 /// The single writer of a [`RecordTable`], which applies changes from sources and publishes
@@ -74,10 +74,11 @@ impl TableBuilder {
 
     /// Adds a layer to the record table, or updates the options of an existing one.
     pub fn add_layer(&mut self, id: TableLayerId, options: TableLayerOptions) {
+        let domains = Arc::clone(self.table.top_level_domains());
         self.layers
             .entry(id)
             .and_modify(|layer| layer.options = options)
-            .or_insert_with(|| TableLayerState::new(options));
+            .or_insert_with(|| TableLayerState::new(options, NameHistory::new(domains)));
     }
 
     /// Tells the history of a layer which names it had before this process started.

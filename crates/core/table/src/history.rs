@@ -5,10 +5,11 @@
 //! tells the server which answers need that short TTL.
 
 use std::hash::BuildHasher as _;
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use foldhash::quality::RandomState;
+use portolan_namespace::OwnTopLevelDomains;
 use portolan_proto::Name;
 
 use crate::wire;
@@ -35,6 +36,8 @@ pub struct NameHistory {
     /// The parents of current and removed names.
     parents: RecentNameSet<MAX_DOMAINS>,
     is_incomplete: AtomicBool,
+    /// The domains that all layers of the table share.
+    top_level_domains: Arc<OwnTopLevelDomains>,
 }
 
 /// The names that a layer had before this process started.
@@ -57,6 +60,13 @@ struct RecentNameSet<const N: usize> {
 }
 
 impl NameHistory {
+    pub(crate) fn new(top_level_domains: Arc<OwnTopLevelDomains>) -> Self {
+        Self {
+            top_level_domains,
+            ..Self::default()
+        }
+    }
+
     /// Returns whether this name, or a wildcard that covered it, was recently removed from the layer
     /// or is expected in it. `has_returned` rules out the wildcard below a parent.
     #[inline]
@@ -92,6 +102,7 @@ impl NameHistory {
     }
 
     pub(crate) fn record_added(&self, owner: &Name) {
+        self.top_level_domains.record_name(owner);
         if let Some(parent) = wire::parent(owner.as_wire()) {
             self.parents.insert(parent);
         }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use arc_swap::{ArcSwap, Guard};
+use portolan_namespace::OwnTopLevelDomains;
 
 use crate::TableSnapshot;
 
@@ -11,6 +12,7 @@ use crate::TableSnapshot;
 pub struct RecordTable {
     /// The snapshot that queries are answered from.
     current: ArcSwap<TableSnapshot>,
+    top_level_domains: Arc<OwnTopLevelDomains>,
 }
 
 /// A cheap, short-lived borrow of the current snapshot, which should be dropped within one query.
@@ -21,6 +23,7 @@ impl RecordTable {
     pub fn new() -> Self {
         Self {
             current: ArcSwap::from_pointee(TableSnapshot::empty()),
+            top_level_domains: Arc::default(),
         }
     }
 
@@ -32,6 +35,11 @@ impl RecordTable {
     /// Returns an owned reference to the current snapshot, for use beyond one query.
     pub fn load_full(&self) -> Arc<TableSnapshot> {
         self.current.load_full()
+    }
+
+    /// Returns the top-level domains that are not public, and in which any layer has had or expects a name.
+    pub fn top_level_domains(&self) -> &Arc<OwnTopLevelDomains> {
+        &self.top_level_domains
     }
 
     /// Installs a new snapshot and returns the previous one.

@@ -55,6 +55,11 @@ impl LocalNameTracker {
         }
     }
 
+    /// Tells the table of a served zone, whose top-level domain therefore has local names.
+    pub(super) fn record_zone(&self, apex: &Name) {
+        self.table.top_level_domains().record_zone(apex);
+    }
+
     /// Advances to the current table, and returns the names that changed since the last call,
     /// including those of the feeds. `include_all` adds all unchanged names.
     pub(super) fn take_changes(&mut self, fed: &FeedChanges, include_all: bool) -> Vec<Name> {

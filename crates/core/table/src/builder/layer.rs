@@ -37,10 +37,10 @@ pub(super) struct RowCounts {
 }
 
 impl TableLayerState {
-    pub(super) fn new(options: TableLayerOptions) -> Self {
+    pub(super) fn new(options: TableLayerOptions, history: NameHistory) -> Self {
         Self {
             options,
-            history: Arc::default(),
+            history: Arc::new(history),
             rows: 0,
             names: 0,
             reverse_names: 0,
