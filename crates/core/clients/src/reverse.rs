@@ -166,11 +166,8 @@ impl ReverseLookupBlock {
             || zones.any(|zone| !zone.is_root() && reverse.is_within(zone));
         // The resolver itself keeps the reverse names of these ranges from public upstreams.
         let is_protected = is_private(address) || is_documentation(address);
-        let are_upstreams_private = preview.upstreams.iter().all(|upstream| {
-            let upstream = upstream.address.parse::<SocketAddr>();
-            upstream.is_ok_and(|upstream| is_private(upstream.ip()))
-        });
-        (is_explicit || is_protected || are_upstreams_private).then_some(preview.stanza)
+        let are_upstreams_local = preview.upstreams.iter().all(|upstream| upstream.is_local);
+        (is_explicit || is_protected || are_upstreams_local).then_some(preview.stanza)
     }
 }
 

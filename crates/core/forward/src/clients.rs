@@ -189,6 +189,25 @@ mod tests {
     }
 
     #[test]
+    fn private_addresses_are_local() {
+        let local = AllowedClients::local(NeighborNetworks::default());
+        for (address, expected) in [
+            ("192.168.1.1", true),
+            ("127.0.0.53", true),
+            ("100.64.0.1", true),
+            ("fd00::1", true),
+            ("fe80::1", true),
+            ("::ffff:10.0.0.1", true),
+            ("9.9.9.9", false),
+            ("100.128.0.1", false),
+            ("2620:fe::fe", false),
+        ] {
+            let is_local = local.contains(address.parse().unwrap());
+            assert_eq!(is_local, expected, "{address}");
+        }
+    }
+
+    #[test]
     fn the_remedy_adds_the_client_and_keeps_local() {
         let local = AllowedClients::local(NeighborNetworks::default());
         let written: AllowedClients = ["10.0.0.0/8".parse().unwrap()].into_iter().collect();

@@ -41,12 +41,15 @@ pub struct ForwardConfig {
     pub except: Vec<Name>,
     /// The zones whose names are not forwarded, but get NXDOMAIN.
     pub local_zones: Vec<Name>,
-    /// The zones whose names go only to upstreams at private addresses, and otherwise get NXDOMAIN.
+    /// The zones whose names go only to upstreams in a local network, and otherwise get NXDOMAIN.
     pub private_zones: Vec<Name>,
     /// Whether `private_zones none` turns the default zones off.
     pub private_zones_none: bool,
     /// The upstreams, which must expand to between 1 and [`MAX_UPSTREAMS`] addresses.
     pub upstreams: Vec<UpstreamConfig>,
+    /// The number of backups at the end of `upstreams`, which are asked only while all others are
+    /// out of service.
+    pub backup_count: usize,
     /// The order in which upstreams are tried. Default: random.
     pub policy: UpstreamSelectionPolicy,
     /// The number of consecutive failed probes above which an upstream is down; 0 disables probes.
@@ -262,6 +265,7 @@ impl Default for ForwardConfig {
             private_zones: Vec::new(),
             private_zones_none: false,
             upstreams: Vec::new(),
+            backup_count: 0,
             policy: UpstreamSelectionPolicy::Random,
             max_fails: 2,
             expire: Duration::from_secs(10),

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use portolan_namespace::OwnTopLevelDomains;
 use portolan_runtime::{BoxFuture, Tasks};
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
@@ -43,8 +44,11 @@ pub struct ForwardContext {
     pub(crate) loop_checks: Arc<Semaphore>,
     /// The UDP sockets that are open to upstreams.
     pub(crate) sockets: SocketRegistry,
-    /// This host's local networks, whose clients may use the upstreams by default.
+    /// This host's local networks. Their clients may use the upstreams by default, and their
+    /// upstreams get private names.
     pub(crate) neighbors: NeighborNetworks,
+    /// The top-level domains that are private because they have local names.
+    pub(crate) own_domains: Arc<OwnTopLevelDomains>,
 }
 
 impl ForwardContext {
@@ -62,6 +66,7 @@ impl ForwardContext {
             loop_checks: Arc::new(Semaphore::new(MAX_LOOP_CHECKS)),
             sockets: SocketRegistry::default(),
             neighbors: NeighborNetworks::default(),
+            own_domains: Arc::default(),
         }
     }
 
@@ -89,6 +94,12 @@ impl ForwardContext {
     /// Sets this host's local networks, which `allow_from local` admits.
     pub fn with_neighbors(mut self, neighbors: NeighborNetworks) -> Self {
         self.neighbors = neighbors;
+        self
+    }
+
+    /// Sets the top-level domains whose names are kept from public upstreams, like those of `lan`.
+    pub fn with_own_domains(mut self, domains: Arc<OwnTopLevelDomains>) -> Self {
+        self.own_domains = domains;
         self
     }
 

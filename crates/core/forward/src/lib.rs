@@ -62,7 +62,9 @@ pub use inline::{
     InlineForwardOutcome, InlineForwardRequest, InlineOutcomeSink, InlineUdpForwarder,
 };
 pub use metrics::ForwardMetrics;
-pub use private_zones::{LONGEST_DEFAULT_PRIVATE_ZONE, is_default_private_zone};
+pub use private_zones::{
+    LONGEST_DEFAULT_PRIVATE_ZONE, is_default_private_zone, is_private_local_name,
+};
 pub use problems::{LOOP, NO_UPSTREAM};
 pub use question::{Question, Transport};
 pub use resolver::loops::QueryOrigin;

@@ -80,7 +80,7 @@ impl Resolver {
         Self {
             fetcher: Arc::new(UpstreamFetcher {
                 cache,
-                stanzas: Arc::new(StanzaTable::new(stanzas)),
+                stanzas: Arc::new(StanzaTable::new(stanzas, context)),
                 context: context.clone(),
                 in_flight: Arc::default(),
                 loops: LoopDetector::default(),
@@ -160,12 +160,12 @@ impl Resolver {
         self.fetcher.special_use_answer(question).is_some()
     }
 
-    /// Returns whether `private_zones` of any `forward` directive covers a question.
+    /// Returns whether `private_zones` of any `forward` directive lists the zone of a question.
     pub fn is_in_private_zone(&self, qname: &Qname, qtype: Rtype) -> bool {
-        let zones = &self.fetcher.stanzas.withheld_zones;
-        zones
+        self.fetcher
+            .stanzas
+            .withheld_zones
             .find_configured(qname, qtype)
-            .or_else(|| zones.find_default(qname, qtype))
             .is_some_and(|zone| zone.kind == SpecialUseZoneKind::Private)
     }
 

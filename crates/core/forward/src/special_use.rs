@@ -3,7 +3,7 @@
 //! Upstreams cannot answer queries for such names, and would learn from them what happens in this
 //! network. Names that no server can have are always answered here (RFC 6761, RFC 7686, RFC 9462).
 //! Names that a private network may have are answered here unless an upstream may know them: one of
-//! a stanza or server block for their special-use zone, or one at a private address, such as a
+//! a stanza or server block for their special-use zone, or one in a local network, such as a
 //! router (RFC 6303 §3, RFC 8375, RFC 6762 §22.1).
 //!
 //! The properties `local_zones` and `private_zones` add further zones of these two kinds. The
@@ -13,12 +13,13 @@
 
 use std::collections::BTreeMap;
 use std::iter::successors;
-use std::net::IpAddr;
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock};
 
+use portolan_namespace::OwnTopLevelDomains;
 use portolan_proto::{Class, Flags, Message, Name, Qname, Rcode, Rtype, SuffixMap};
 
-use crate::{ForwardAnswer, ForwardConfig, Question, is_default_private_zone, single_label};
+use crate::private_zones::private_zone;
+use crate::{ForwardAnswer, ForwardConfig, Question, single_label};
 
 /// The purpose of a special-use zone, which determines how its names are answered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,7 +59,7 @@ pub(crate) enum ZoneOrigin {
 }
 
 /// The zones in the properties `local_zones` and `private_zones` of some `forward` directives.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct WithheldZones {
     /// The length of each zone's apex in wire form, and its kind.
     zones: SuffixMap<(usize, SpecialUseZoneKind)>,
@@ -68,9 +69,21 @@ pub(crate) struct WithheldZones {
     has_defaults: bool,
     /// Whether the server block has `dns64`.
     has_dns64: bool,
+    /// The top-level domains that count as default zones.
+    own_domains: Arc<OwnTopLevelDomains>,
 }
 
 impl WithheldZones {
+    pub(crate) fn new(own_domains: Arc<OwnTopLevelDomains>) -> Self {
+        Self {
+            zones: SuffixMap::default(),
+            single_labels: None,
+            has_defaults: false,
+            has_dns64: false,
+            own_domains,
+        }
+    }
+
     /// Adds the zones of a directive. One that is in both properties is local.
     pub(crate) fn add(&mut self, config: &ForwardConfig) {
         self.has_defaults |= config.has_default_private_zones();
@@ -115,21 +128,15 @@ impl WithheldZones {
 
     /// Returns the default zone of `private_zones` that contains a name.
     #[inline]
-    pub(crate) fn find_default<'q>(
-        &self,
-        qname: &'q Qname,
-        qtype: Rtype,
-    ) -> Option<SpecialUseZone<'q>> {
+    fn find_default<'q>(&self, qname: &'q Qname, qtype: Rtype) -> Option<SpecialUseZone<'q>> {
         if !self.has_defaults {
             return None;
         }
-        let name = qname.as_wire();
-        let apex = match ancestors(name).find(|zone| is_default_private_zone(zone)) {
-            Some(apex) if is_for_parent(qname, qtype, apex) => return None,
-            Some(apex) => apex,
-            None if single_label::matches(name, qtype) => ROOT,
-            None => return None,
-        };
+        let is_own_domain = |label: &[u8]| self.own_domains.contains(label);
+        let apex = private_zone(qname.as_wire(), qtype, is_own_domain)?;
+        if is_for_parent(qname, qtype, apex) {
+            return None;
+        }
         Some(SpecialUseZone {
             apex,
             kind: SpecialUseZoneKind::Private,
@@ -165,6 +172,18 @@ impl WithheldZones {
 }
 
 impl SpecialUseZone<'_> {
+    /// Returns whether the names in this reserved zone say something about a private network.
+    /// Addresses for documentation are in no network.
+    pub(crate) fn has_private_names(self) -> bool {
+        match self.kind {
+            SpecialUseZoneKind::Private => !DOCUMENTATION_ZONES
+                .iter()
+                .any(|zone| zone.as_wire() == self.apex),
+            SpecialUseZoneKind::Loopback => true,
+            _ => false,
+        }
+    }
+
     /// Returns whether `other` contains `qname`, and is this zone or a part of it.
     pub(crate) fn is_named_by(&self, other: &Name, qname: &Qname) -> bool {
         // The names without a dot have the root as their apex, but `forward .` does not name them.
@@ -205,16 +224,11 @@ fn is_for_parent(qname: &Qname, qtype: Rtype, apex: &[u8]) -> bool {
 
 /// Iterates over a name in wire form and its ancestors, without the root.
 #[inline]
-fn ancestors(name: &[u8]) -> impl Iterator<Item = &[u8]> {
+pub(crate) fn ancestors(name: &[u8]) -> impl Iterator<Item = &[u8]> {
     successors(Some(name), |name| {
         name.get(1 + usize::from(*name.first()?)..)
     })
     .take_while(|name| name.len() > 1)
-}
-
-/// Returns whether an upstream at this address may know the names of private networks.
-pub(crate) fn is_private(address: IpAddr) -> bool {
-    portolan_proto::is_private(address)
 }
 
 /// Synthesizes the answer for a name in a special-use zone. Returns `None` for classes other than
@@ -309,15 +323,23 @@ const TTL: u32 = 10_800;
 /// The TTL in a zone of the configuration, to which people add names at any time.
 const CONFIGURED_TTL: u32 = 10;
 
-/// The root, in wire form.
-const ROOT: &[u8] = b"\0";
-
 /// `localhost`, in wire form.
 const LOCALHOST: &[u8] = b"\x09localhost\0";
 
 /// The reverse names of 127.0.0.1 and `::1`.
 static LOOPBACK_REVERSE_NAMES: LazyLock<[Name; 2]> = LazyLock::new(|| {
     ["127.0.0.1", "::1"].map(|text| Name::reverse(text.parse().expect("a constant address")))
+});
+
+/// The reverse zones of the addresses for documentation (RFC 6303 §4.2, §4.6).
+static DOCUMENTATION_ZONES: LazyLock<[Name; 4]> = LazyLock::new(|| {
+    [
+        "2.0.192.in-addr.arpa",
+        "100.51.198.in-addr.arpa",
+        "113.0.203.in-addr.arpa",
+        "8.b.d.0.1.0.0.2.ip6.arpa",
+    ]
+    .map(|zone| zone.parse().expect("a constant name"))
 });
 
 /// The special-use zones, by their apex in wire form.
@@ -339,25 +361,27 @@ static ZONES: LazyLock<BTreeMap<Box<[u8]>, SpecialUseZoneKind>> = LazyLock::new(
         // RFC 6762 §22.1, RFC 8375.
         ("local", SpecialUseZoneKind::Private),
         ("home.arpa", SpecialUseZoneKind::Private),
-        // RFC 6303 §4.1, §4.2: private, link-local and documentation.
+        // RFC 6303 §4.1, §4.2: private and link-local.
         ("10.in-addr.arpa", SpecialUseZoneKind::Private),
         ("168.192.in-addr.arpa", SpecialUseZoneKind::Private),
         ("254.169.in-addr.arpa", SpecialUseZoneKind::Private),
-        ("2.0.192.in-addr.arpa", SpecialUseZoneKind::Private),
-        ("100.51.198.in-addr.arpa", SpecialUseZoneKind::Private),
-        ("113.0.203.in-addr.arpa", SpecialUseZoneKind::Private),
-        // RFC 6303 §4.4 to §4.6.
+        // RFC 4193, RFC 6303 §4.4, §4.5: unique local and link-local.
+        ("c.f.ip6.arpa", SpecialUseZoneKind::Private),
         ("d.f.ip6.arpa", SpecialUseZoneKind::Private),
         ("8.e.f.ip6.arpa", SpecialUseZoneKind::Private),
         ("9.e.f.ip6.arpa", SpecialUseZoneKind::Private),
         ("a.e.f.ip6.arpa", SpecialUseZoneKind::Private),
         ("b.e.f.ip6.arpa", SpecialUseZoneKind::Private),
-        ("8.b.d.0.1.0.0.2.ip6.arpa", SpecialUseZoneKind::Private),
     ]
     .map(|(zone, kind)| (zone.to_owned(), kind))
     .to_vec();
     zones.extend(
         (16..32).map(|octet| (reverse(format!("{octet}.172")), SpecialUseZoneKind::Private)),
+    );
+    zones.extend(
+        DOCUMENTATION_ZONES
+            .iter()
+            .map(|zone| (zone.to_string(), SpecialUseZoneKind::Private)),
     );
     // RFC 7793: shared addresses.
     zones.extend(
@@ -468,22 +492,5 @@ mod tests {
     fn another_class_has_no_special_names() {
         let question = Question::new(&"localhost".parse().unwrap(), Rtype::A, Class::CH);
         assert!(answer(&question, zone(&question.qname).unwrap()).is_none());
-    }
-
-    #[test]
-    fn private_upstream_addresses_are_recognized() {
-        for (address, expected) in [
-            ("192.168.1.1", true),
-            ("127.0.0.53", true),
-            ("100.64.0.1", true),
-            ("fd00::1", true),
-            ("fe80::1", true),
-            ("::ffff:10.0.0.1", true),
-            ("9.9.9.9", false),
-            ("100.128.0.1", false),
-            ("2620:fe::fe", false),
-        ] {
-            assert_eq!(is_private(address.parse().unwrap()), expected, "{address}");
-        }
     }
 }

@@ -1,6 +1,7 @@
 //! A running `forward` stanza.
 
 pub(crate) mod availability;
+mod backup;
 pub(crate) mod error;
 mod failover;
 mod hedge;
@@ -20,6 +21,7 @@ pub(crate) mod table;
 mod upstreams;
 
 use std::net::IpAddr;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -37,7 +39,7 @@ use crate::special_use::{SpecialUseZone, SpecialUseZoneKind, WithheldZones, Zone
 use crate::stanza::hedge::HedgeBudget;
 use crate::stanza::hedge_timer::HedgeTimer;
 use crate::stanza::maintenance::{PreviousForwardStanzas, UnstartedForwardStanza};
-use crate::stanza::origin::{ResolvedUpstreamAddresses, origins, targets};
+use crate::stanza::origin::{ResolvedUpstreamAddresses, main_target_count, origins, targets};
 use crate::stanza::policy::{PlannedUpstreamAttempt, UpstreamAttemptPlan, UpstreamCandidate};
 use crate::stanza::race::{HedgedUpstreamQuery, LateAnswerHandler, NO_HEALTHY, TOTAL_BUDGET};
 use crate::stanza::refusals::RefusedClients;
@@ -100,7 +102,7 @@ pub(crate) struct ForwardStanzaAnswer {
 pub(crate) struct FirstUpstreamAttempt {
     stanza: Arc<ForwardStanza>,
     /// The upstreams at the time of the query.
-    upstreams: Arc<Vec<Arc<Upstream>>>,
+    upstreams: Arc<UpstreamSet>,
     /// The remaining attempts.
     plan: UpstreamAttemptPlan,
     attempt: PlannedUpstreamAttempt,
@@ -181,7 +183,8 @@ impl ForwardStanza {
             token.clone(),
         ));
         let upstreams = build_upstreams(&targets, &[], &settings);
-        let mut withheld_zones = WithheldZones::default();
+        let upstreams = UpstreamSet::new(upstreams, main_target_count(&origins, &config));
+        let mut withheld_zones = WithheldZones::new(Arc::clone(&context.own_domains));
         withheld_zones.add(&config);
 
         let forward = Arc::new(Self {
@@ -194,7 +197,7 @@ impl ForwardStanza {
             origins: ArcSwap::default(),
             unavailable: ArcSwap::default(),
             refusals: Mutex::default(),
-            upstreams: ArcSwap::from_pointee(UpstreamSet::new(upstreams)),
+            upstreams: ArcSwap::from_pointee(upstreams),
             turn: AtomicUsize::new(0),
             concurrent: AtomicUsize::new(0),
             hedging: Arc::new(HedgeBudget::new()),
@@ -239,7 +242,7 @@ impl ForwardStanza {
         qtype: Rtype,
     ) -> Option<SpecialUseZone<'q>> {
         self.restricting_zone(qname, qtype).filter(|zone| {
-            zone.kind != SpecialUseZoneKind::Private || !self.upstreams.load().has_private()
+            zone.kind != SpecialUseZoneKind::Private || !self.upstreams.load().has_local()
         })
     }
 
@@ -286,12 +289,14 @@ impl ForwardStanza {
     }
 
     /// Returns the upstreams that may be queried for a name.
-    pub(crate) fn upstreams_for(&self, qname: &Qname, qtype: Rtype) -> Arc<Vec<Arc<Upstream>>> {
-        Arc::clone(
-            self.upstreams
-                .load()
-                .for_zone(|| self.restricting_zone(qname, qtype)),
-        )
+    pub(crate) fn upstreams_for(&self, qname: &Qname, qtype: Rtype) -> Arc<UpstreamSet> {
+        let upstreams = self.upstreams.load_full();
+        match self.restricting_zone(qname, qtype) {
+            Some(zone) if zone.kind == SpecialUseZoneKind::Private && upstreams.has_local() => {
+                upstreams.only_local()
+            }
+            _ => upstreams,
+        }
     }
 
     /// Returns whether `client` may use this `forward` directive.
@@ -346,7 +351,7 @@ impl ForwardStanza {
         }
 
         let upstreams = self.upstreams_for(&question.qname, question.qtype);
-        let candidates = collect_candidates(&upstreams, question);
+        let candidates = collect_candidates(upstreams.main(), question);
         let is_good =
             |candidate: &UpstreamCandidate| candidate.condition == UpstreamCondition::Good;
         if !candidates.iter().any(is_good) {
@@ -354,6 +359,7 @@ impl ForwardStanza {
         }
         // If inline forwarders skipped an upstream, it would lose its turns.
         if !upstreams
+            .main()
             .iter()
             .all(|upstream| upstream.transports.supports_inline(question))
         {
@@ -364,7 +370,7 @@ impl ForwardStanza {
         let mut plan = self.plan_for(&candidates, self.turn.load(Ordering::Relaxed));
         let attempt = plan.next()?;
         let is_first_good = candidates.get(attempt.upstream).is_some_and(is_good);
-        let upstream = upstreams.get(attempt.upstream)?;
+        let upstream = upstreams.main().get(attempt.upstream)?;
         let edns = upstream.transports.is_offered_edns(question, 0, now);
         let transport = upstream.transports.transport_for(question);
         (is_first_good && !plan.starts_with_two).then(|| FirstUpstreamAttempt {
@@ -404,14 +410,14 @@ impl ForwardStanza {
     async fn race(
         &self,
         question: &Arc<Question>,
-        upstreams: &[Arc<Upstream>],
+        upstreams: &UpstreamSet,
         plan: UpstreamAttemptPlan,
         resumed: Option<(PlannedUpstreamAttempt, StartedExchange)>,
         deadline: Instant,
         late: Option<impl LateAnswerHandler>,
     ) -> Result<ForwardStanzaAnswer, ForwardError> {
         let race = HedgedUpstreamQuery {
-            upstreams,
+            upstreams: upstreams.main(),
             question,
             hedging: &self.hedging,
             context: &self.context,
@@ -420,12 +426,35 @@ impl ForwardStanza {
             late,
             may_fall_through: self.may_fall_through(),
         };
-        let answer = race.run(plan, resumed).await?;
+        let main_query = pin!(race.run(plan, resumed));
+        let answer = if upstreams.backups().is_empty() {
+            main_query.await?
+        } else {
+            let ask_backups = || self.query_backups(&race, upstreams.backups());
+            // Boxed, so that it does not enlarge the future of every waiting query.
+            Box::pin(self.with_backups(upstreams.main(), main_query, ask_backups, deadline)).await?
+        };
         let falls_through = self.falls_through(&answer.message);
         Ok(ForwardStanzaAnswer {
             answer,
             falls_through,
         })
+    }
+
+    /// Repeats the query `main` at `backups`.
+    async fn query_backups(
+        &self,
+        main: &HedgedUpstreamQuery<'_, impl LateAnswerHandler>,
+        backups: &[Arc<Upstream>],
+    ) -> Result<ForwardAnswer, ForwardError> {
+        let candidates = collect_candidates(backups, main.question);
+        let plan = self.plan_for(&candidates, self.turn.load(Ordering::Relaxed));
+        let race = HedgedUpstreamQuery {
+            upstreams: backups,
+            late: main.late.clone(),
+            ..*main
+        };
+        race.run(plan, None).await
     }
 
     /// Counts a query toward `max_concurrent`, or fails if that limit is exceeded.
@@ -439,18 +468,19 @@ impl ForwardStanza {
         Ok(slot)
     }
 
-    /// Plans the attempts of one query.
+    /// Plans the attempts of one query at the main upstreams.
     fn plan_attempts(
         &self,
-        upstreams: &[Arc<Upstream>],
+        upstreams: &UpstreamSet,
         question: &Question,
     ) -> Result<UpstreamAttemptPlan, ForwardError> {
-        let candidates = collect_candidates(upstreams, question);
+        let candidates = collect_candidates(upstreams.main(), question);
         let plan = self.plan_for(&candidates, self.turn.fetch_add(1, Ordering::Relaxed));
-        if plan.all_down() {
+        let is_down = |backup: &Arc<Upstream>| backup.condition() == UpstreamCondition::Down;
+        if plan.all_down() && upstreams.backups().iter().all(is_down) {
             self.context.families.count_all_down();
             if self.config.failfast_all_unhealthy_upstreams {
-                for upstream in upstreams {
+                for upstream in upstreams.all().iter() {
                     upstream.probe_soon();
                 }
                 return Err(ForwardError::unreachable(NO_HEALTHY.into()));
@@ -474,16 +504,18 @@ impl ForwardStanza {
     /// state.
     pub(crate) fn upstreams_in_order(&self, question: &Question) -> Vec<UpstreamStatus> {
         let upstreams = self.upstreams_for(&question.qname, question.qtype);
-        let candidates = collect_candidates(&upstreams, question);
-        let mut plan = self.plan_for(&candidates, self.turn.load(Ordering::Relaxed));
-        let mut order = Vec::with_capacity(upstreams.len());
-        while let Some(attempt) = plan.next() {
-            plan.record_response(attempt.upstream);
-            order.extend(
-                upstreams
-                    .get(attempt.upstream)
-                    .map(|upstream| upstream.state()),
-            );
+        let mut order = Vec::with_capacity(upstreams.all().len());
+        for (group, is_backup) in [(upstreams.main(), false), (upstreams.backups(), true)] {
+            let candidates = collect_candidates(group, question);
+            let mut plan = self.plan_for(&candidates, self.turn.load(Ordering::Relaxed));
+            while let Some(attempt) = plan.next() {
+                plan.record_response(attempt.upstream);
+                order.extend(
+                    group
+                        .get(attempt.upstream)
+                        .map(|upstream| upstream.state(is_backup)),
+                );
+            }
         }
         order.extend(
             self.unavailable
@@ -497,11 +529,17 @@ impl ForwardStanza {
     /// Returns the state of every upstream, in configuration order. Host names and files that yield
     /// no address come last.
     pub fn states(&self) -> Vec<UpstreamStatus> {
-        let upstreams = Arc::clone(self.upstreams.load().all());
-        let unavailable = self.unavailable.load();
-        upstreams
+        let upstreams = self.upstreams.load();
+        let main = upstreams
+            .main()
             .iter()
-            .map(|upstream| upstream.state())
+            .map(|upstream| upstream.state(false));
+        let backups = upstreams
+            .backups()
+            .iter()
+            .map(|upstream| upstream.state(true));
+        let unavailable = self.unavailable.load();
+        main.chain(backups)
             .chain(unavailable.iter().map(UpstreamStatus::unavailable))
             .collect()
     }
@@ -529,6 +567,7 @@ impl FirstUpstreamAttempt {
     /// Returns the upstream to query.
     pub(crate) fn upstream(&self) -> &Arc<Upstream> {
         self.upstreams
+            .main()
             .get(self.attempt.upstream)
             .expect("a plan is one of these upstreams")
     }
@@ -641,6 +680,7 @@ fn intersect_with_block(from: &Name, block: &[Name]) -> Vec<Name> {
 
 #[cfg(test)]
 mod tests {
+    use portolan_host_network::HostInterfaceAddress;
     use portolan_runtime::Tasks;
     use prometheus::Registry;
 
@@ -648,13 +688,119 @@ mod tests {
     use crate::stanza::resolv_conf::CHECK_INTERVAL;
     use crate::{ForwardMetrics, UpstreamConfig};
 
+    #[tokio::test]
+    async fn private_names_go_only_to_upstreams_in_a_local_network() {
+        let router = "192.168.1.1:53";
+        let public = "203.0.113.53:53";
+        let both: &[&str] = &[router, public];
+        let two_routers: &[&str] = &[router, "[fd00::1]:53"];
+        for (upstreams, name, expected) in [
+            (both, "nas.home.arpa", &[router][..]),
+            (both, "printer.local", &[router]),
+            (both, "1.1.168.192.in-addr.arpa", &[router]),
+            (both, "www.example.org", both),
+            (both, "8.8.8.8.in-addr.arpa", both),
+            (&[public, router], "nas.home.arpa", &[router]),
+            (&[router], "nas.home.arpa", &[router]),
+            (two_routers, "nas.local", two_routers),
+            (&[public], "nas.home.arpa", &[]),
+        ] {
+            let stanza = stanza(upstreams, &context()).await;
+            assert_eq!(recipients(&stanza, name), expected, "{name}");
+        }
+    }
+
+    #[tokio::test]
+    async fn an_upstream_on_the_link_is_local_while_its_clients_are() {
+        let router = "[2001:db8:1::1]:53";
+        let context = context();
+        let stanza = stanza(&[router, "[2001:db8:53::53]:53"], &context).await;
+        for (what, addresses, expected) in [
+            (
+                "at home",
+                ["192.168.1.10/24", "2001:db8:1::10/64"],
+                &[router][..],
+            ),
+            (
+                "a new prefix",
+                ["192.168.1.10/24", "2001:db8:2::10/64"],
+                &[],
+            ),
+            (
+                "a rented server",
+                ["203.0.113.7/24", "2001:db8:1::10/64"],
+                &[],
+            ),
+        ] {
+            let addresses =
+                addresses.map(|own| HostInterfaceAddress::new("eth0", own.parse().unwrap()));
+            context.neighbors.set(&addresses);
+            for name in ["fritz.box", "printer.lan", "laptop"] {
+                assert_eq!(recipients(&stanza, name), expected, "{what}: {name}");
+            }
+        }
+    }
+
+    #[tokio::test]
+    async fn an_own_top_level_domain_goes_to_the_router_or_to_a_directive_that_names_it() {
+        let router = "192.168.1.1:53";
+        let public = "203.0.113.53:53";
+        let context = context();
+        let for_all = stanza(&[router, public], &context).await;
+        assert_eq!(recipients(&for_all, "payroll.test"), [router]);
+        assert_eq!(recipients(&for_all, "payroll.lab"), [router, public]);
+
+        context.own_domains.record_name(&"web.lab".parse().unwrap());
+        assert_eq!(recipients(&for_all, "payroll.lab"), [router]);
+        assert_eq!(recipients(&for_all, "www.unheard-of"), [router, public]);
+        for zone in ["lab", "test"] {
+            let config = ForwardConfig {
+                from: zone.parse().unwrap(),
+                upstreams: vec![UpstreamConfig::Addr(public.parse().unwrap())],
+                ..ForwardConfig::default()
+            };
+            let for_zone = ForwardStanza::build(config, &context).await.unwrap();
+            assert_eq!(recipients(&for_zone, &format!("payroll.{zone}")), [public]);
+        }
+    }
+
+    fn context() -> ForwardContext {
+        let metrics = ForwardMetrics::register(&Registry::new()).unwrap();
+        ForwardContext::new(&Tasks::default(), metrics)
+    }
+
+    /// Builds a stanza for all names, whose upstreams are never queried.
+    async fn stanza(upstreams: &[&str], context: &ForwardContext) -> Arc<ForwardStanza> {
+        let config = ForwardConfig {
+            upstreams: upstreams
+                .iter()
+                .map(|address| UpstreamConfig::Addr(address.parse().unwrap()))
+                .collect(),
+            ..ForwardConfig::default()
+        };
+        ForwardStanza::build(config, context).await.unwrap()
+    }
+
+    /// Returns the addresses of the upstreams that may get a name.
+    fn recipients(stanza: &ForwardStanza, name: &str) -> Vec<String> {
+        let qname = Qname::from(&name.parse::<Name>().unwrap());
+        if stanza.withholds(&qname, Rtype::A).is_some() {
+            return Vec::new();
+        }
+        stanza
+            .upstreams_for(&qname, Rtype::A)
+            .all()
+            .iter()
+            .map(|upstream| upstream.label().to_string())
+            .collect()
+    }
+
     #[tokio::test(start_paused = true)]
     async fn upstreams_follow_changes_to_their_file() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("resolv.conf");
         std::fs::write(&path, "nameserver 192.0.2.1\n").unwrap();
-        let families = ForwardMetrics::register(&Registry::new()).unwrap();
-        let context = ForwardContext::new(&Tasks::default(), families);
+        let context = context();
         let config = ForwardConfig {
             upstreams: vec![
                 UpstreamConfig::File(path.clone()),

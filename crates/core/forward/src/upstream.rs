@@ -95,6 +95,13 @@ impl Upstream {
         &self.label
     }
 
+    /// Returns whether the upstream is in a local network, so that it may get private names.
+    pub(crate) fn is_local(&self) -> bool {
+        self.settings
+            .local_networks
+            .contains(self.target().addr.ip())
+    }
+
     pub(crate) fn query_counts(&self) -> QueryCounts {
         QueryCounts {
             sent: self.transports.metrics().requests(),
@@ -286,6 +293,7 @@ impl Upstream {
 
         if health.condition(now) != condition_before {
             self.settings.monitor_wakeup.notify_one();
+            self.settings.condition_change.notify_waiters();
         }
         if health.due() != due_before {
             let tester = self.test_due.get_or_init(|| self.spawn_tester());

@@ -110,7 +110,8 @@ pub(super) async fn build_resolver(
         .forwarding
         .context_for_clients(tasks)
         .with_shutdown(services.tasks.token().clone())
-        .with_neighbors(services.sources.network.neighbors());
+        .with_neighbors(services.sources.network.neighbors())
+        .with_own_domains(Arc::clone(services.table.top_level_domains()));
 
     let queries = &services.forwarding.queries;
     let prepared = prepare_stanzas(block, &zones, &context, queries).await?;

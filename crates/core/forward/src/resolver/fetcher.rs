@@ -142,7 +142,7 @@ impl UpstreamFetcher {
         for stanza in self.usable_stanzas(question) {
             state.is_private |= stanza.is_private(&question.qname, question.qtype);
             state.is_resolvable |=
-                can_resolve(&stanza.upstreams_for(&question.qname, question.qtype));
+                can_resolve(stanza.upstreams_for(&question.qname, question.qtype).all());
         }
         state
     }
@@ -331,7 +331,7 @@ impl UpstreamFetcher {
         };
         let upstreams = stanza.upstreams_for(&question.qname, question.qtype);
         // Boxed, because the future is large and few queries get this far.
-        Box::pin(self.loops.detect(&upstreams, question)).await
+        Box::pin(self.loops.detect(upstreams.main(), question)).await
     }
 
     /// Queries the upstreams of the first `forward` directive that matches the name, and then of

@@ -13,13 +13,13 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::lookup::BootstrapServers;
-use super::origin::{UpstreamAddressSource, targets};
+use super::origin::{UpstreamAddressSource, main_target_count, targets};
 use super::resolv_conf::CHECK_INTERVAL;
 use super::upstreams::UpstreamSet;
 use super::{ForwardStanza, build_upstreams, monitor};
+use crate::MAX_UPSTREAMS;
 use crate::special_use::ZoneOrigin;
 use crate::upstream::Upstream;
-use crate::{MAX_UPSTREAMS, special_use};
 
 /// The time that startup waits for host names to resolve. Local names are not served meanwhile.
 const START_TIMEOUT: Duration = Duration::from_millis(500);
@@ -171,7 +171,10 @@ impl UpstreamRefreshTask {
             .map(Arc::as_ptr)
             .eq(known.iter().map(Arc::as_ptr));
         if has_changed {
-            forward.upstreams.store(Arc::new(UpstreamSet::new(current)));
+            let main_count = main_target_count(&self.origins, &forward.config);
+            forward
+                .upstreams
+                .store(Arc::new(UpstreamSet::new(current, main_count)));
         }
         let unavailable: Vec<_> = self
             .origins
@@ -229,9 +232,10 @@ fn inherit(
         .take(MAX_UPSTREAMS)
         .map(|target| Upstream::new(target, &forward.settings, &old_upstreams))
         .collect();
+    let main_count = main_target_count(origins, &forward.config);
     forward
         .upstreams
-        .store(Arc::new(UpstreamSet::new(upstreams)));
+        .store(Arc::new(UpstreamSet::new(upstreams, main_count)));
 }
 
 /// Returns the upstreams that a client's query for `name` would reach, by stanza. Upstreams that
@@ -262,11 +266,21 @@ fn lookup_upstreams(block: &[Weak<ForwardStanza>], name: &Name) -> Vec<Vec<Arc<U
                 return false;
             }
             // A single label is a local name, which public servers must not see.
-            name.label_count() > 1 || special_use::is_private(addr.ip())
+            name.label_count() > 1 || upstream.is_local()
         };
         if withheld.is_none() {
             let upstreams = stanza.upstreams_for(&qname, Rtype::A);
-            found.push(upstreams.iter().filter(is_usable).cloned().collect());
+            found.push(upstreams.main().iter().filter(is_usable).cloned().collect());
+            if !upstreams.backups().is_empty() {
+                found.push(
+                    upstreams
+                        .backups()
+                        .iter()
+                        .filter(is_usable)
+                        .cloned()
+                        .collect(),
+                );
+            }
         }
         // A zone's names may be private, so they do not go to a later directive.
         if !stanza.config.from.is_root() && !stanza.may_fall_through() {
@@ -320,7 +334,7 @@ mod tests {
             let stanzas = [stanza(from, &public).await, stanza(".", &public).await];
             stanzas[0]
                 .upstreams
-                .store(Arc::new(UpstreamSet::new(Vec::new())));
+                .store(Arc::new(UpstreamSet::new(Vec::new(), 0)));
             let found = lookup_upstreams(
                 &stanzas.each_ref().map(Arc::downgrade),
                 &"dns.example.org".parse().unwrap(),

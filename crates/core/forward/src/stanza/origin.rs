@@ -321,6 +321,14 @@ pub fn interface_index(interface: &str) -> Result<u32, StanzaBuildError> {
         .map_err(|error| StanzaBuildError::NoInterface(interface.to_owned(), error))
 }
 
+/// Returns how many of the [`targets`] are not backups.
+pub(crate) fn main_target_count(
+    origins: &[UpstreamAddressSource],
+    config: &ForwardConfig,
+) -> usize {
+    targets(&origins[..origins.len().saturating_sub(config.backup_count)]).len()
+}
+
 /// Returns the upstream addresses of all configured sources, with their encryption, in order.
 pub(crate) fn targets(origins: &[UpstreamAddressSource]) -> Vec<UpstreamTarget> {
     origins

@@ -30,6 +30,9 @@ pub const FORM: DirectiveSyntax = DirectiveSyntax::new("forward FROM TO...")
     ])
     .properties(property::PROPERTIES);
 
+/// The word in front of an upstream that makes it a backup.
+const BACKUP_PREFIX: &str = "backup=";
+
 /// Parses the `forward` directives of a server block, in the order in which they are tried.
 pub fn setup(
     scope: &mut DirectiveParseContext<'_>,
@@ -103,16 +106,30 @@ fn read_upstreams(
 ) -> Result<(), ConfigError> {
     let tokens = words.expect_rest()?;
     let mut count = 0;
+    let mut backups = Vec::new();
+    let mut has_main = false;
     for token in tokens {
-        let upstream =
-            upstream::parse(&token.text).map_err(|message| words.error_at(token, message));
+        let backup = token.text.strip_prefix(BACKUP_PREFIX);
+        has_main |= backup.is_none();
+        let upstream = upstream::parse(backup.unwrap_or(&token.text))
+            .map_err(|message| words.error_at(token, message));
         let Some(upstream) = scope.sink.ok_or_record(upstream) else {
             // It has its own error, and counts so that no second one says that there are none.
             count += 1;
             continue;
         };
         count += upstream::count(&upstream, &token.position, scope.sink);
-        forward.upstreams.push(upstream);
+        match backup {
+            Some(_) => backups.push(upstream),
+            None => forward.upstreams.push(upstream),
+        }
+    }
+    forward.backup_count = backups.len();
+    forward.upstreams.append(&mut backups);
+    if !has_main {
+        return Err(words.error(format!(
+            "all upstreams are backups; write at least one without '{BACKUP_PREFIX}'"
+        )));
     }
     if count == 0 {
         return Err(words.error("no valid upstream addresses found"));

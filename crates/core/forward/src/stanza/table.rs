@@ -7,7 +7,7 @@ use portolan_proto::{Name, Qname, Rtype, SuffixMap};
 use smallvec::SmallVec;
 
 use crate::special_use::WithheldZones;
-use crate::{ForwardStanza, UpstreamConfig, single_label};
+use crate::{ForwardContext, ForwardStanza, UpstreamConfig, single_label};
 
 /// The stanzas of a server block. Finding the one for a name does not get slower with their number.
 #[derive(Debug)]
@@ -23,9 +23,9 @@ pub(crate) struct StanzaTable {
 }
 
 impl StanzaTable {
-    pub(crate) fn new(stanzas: Vec<Arc<ForwardStanza>>) -> Self {
+    pub(crate) fn new(stanzas: Vec<Arc<ForwardStanza>>, context: &ForwardContext) -> Self {
         let mut positions = SuffixMap::default();
-        let mut withheld_zones = WithheldZones::default();
+        let mut withheld_zones = WithheldZones::new(Arc::clone(&context.own_domains));
         for (position, stanza) in stanzas.iter().enumerate() {
             withheld_zones.add(&stanza.config);
             for zone in stanza.config.zones() {

@@ -11,7 +11,8 @@ use tokio_util::sync::CancellationToken;
 use crate::upstream::health::HealthRules;
 use crate::upstream::stream::activity::ConnectionLimits;
 use crate::{
-    DohMethod, ForwardConfig, ForwardContext, Question, UpstreamConfig, UpstreamSelectionPolicy,
+    AllowedClients, DohMethod, ForwardConfig, ForwardContext, Question, UpstreamConfig,
+    UpstreamSelectionPolicy,
 };
 
 /// The timeout for a probe, as in CoreDNS, and the shortest one for any other test.
@@ -38,6 +39,10 @@ pub(crate) struct UpstreamSettings {
     pub(super) tests: UpstreamTestSettings,
     /// Wakes the task that reports problems.
     pub(crate) monitor_wakeup: Arc<Notify>,
+    /// Wakes the queries that wait for a reason to ask the backups.
+    pub(crate) condition_change: Notify,
+    /// The addresses that are local, which are those of the default `allow_from`.
+    pub(super) local_networks: AllowedClients,
     pub(super) context: ForwardContext,
     /// Cancels the test and maintenance tasks.
     pub(crate) token: CancellationToken,
@@ -86,6 +91,8 @@ impl UpstreamSettings {
             },
             tests: UpstreamTestSettings::new(config, scope),
             monitor_wakeup: Arc::default(),
+            condition_change: Notify::new(),
+            local_networks: AllowedClients::local(context.neighbors.clone()),
             context: context.clone(),
             token,
         }
@@ -110,11 +117,13 @@ impl UpstreamTestSettings {
         let test_timeout = config
             .read_timeout
             .clamp(MIN_TEST_TIMEOUT, MAX_TEST_TIMEOUT);
-        let has_backups = matches!(*config.upstreams, [_, _, ..] | [UpstreamConfig::File(_)]);
+        let has_several = matches!(*config.upstreams, [_, _, ..] | [UpstreamConfig::File(_)]);
+        let is_sequence = has_several && config.policy == UpstreamSelectionPolicy::Sequential;
         // An upstream that is merely slow must not lose its names to a backup.
-        let probe_timeout = match config.policy {
-            UpstreamSelectionPolicy::Sequential if has_backups => test_timeout,
-            _ => MIN_TEST_TIMEOUT,
+        let probe_timeout = if is_sequence || config.backup_count > 0 {
+            test_timeout
+        } else {
+            MIN_TEST_TIMEOUT
         };
 
         Self {

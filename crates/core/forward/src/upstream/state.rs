@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use portolan_proto::Rcode;
+
 use super::Upstream;
 use super::error::ExchangeErrorKind;
 use super::health::{UpstreamCondition, UpstreamHealth};
@@ -23,6 +25,12 @@ pub struct UpstreamStatus {
     pub last_failure: Option<&'static str>,
     /// The number of failures so far, including probes.
     pub failures: u64,
+    /// The response code of the most recent failure, if there was a response.
+    pub failure_code: Option<Rcode>,
+    /// Whether the upstream is in a local network.
+    pub is_local: bool,
+    /// Whether it is asked only while the others are out of service.
+    pub is_backup: bool,
     is_failing: bool,
 }
 
@@ -63,6 +71,9 @@ impl UpstreamStatus {
             round_trip: None,
             last_failure: Some(outage.symptom),
             failures: 0,
+            failure_code: None,
+            is_local: false,
+            is_backup: false,
             is_failing: true,
         }
     }
@@ -70,7 +81,7 @@ impl UpstreamStatus {
 
 impl Upstream {
     /// Returns the upstream's current status.
-    pub(crate) fn state(&self) -> UpstreamStatus {
+    pub(crate) fn state(&self, is_backup: bool) -> UpstreamStatus {
         let condition = self.condition();
         let (cause, failures) = self.failure();
         let is_failing = condition.is_failing();
@@ -86,6 +97,12 @@ impl Upstream {
             round_trip: self.round_trip(),
             last_failure: cause.as_ref().map(ExchangeErrorKind::symptom),
             failures,
+            failure_code: match cause {
+                Some(ExchangeErrorKind::ServerFailure(rcode)) => Some(rcode),
+                _ => None,
+            },
+            is_local: self.is_local(),
+            is_backup,
             is_failing,
         }
     }

@@ -4,13 +4,13 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use portolan_proto::{Class, Name, Rcode, Rtype};
+use portolan_proto::{Class, Message, Name, Rcode, Rtype};
 use portolan_runtime::clock;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 use super::Upstream;
-use super::error::ExchangeErrorKind;
+use super::error::{ExchangeError, ExchangeErrorKind};
 use super::exchange::is_usable_rcode;
 use super::health::{UpstreamCondition, UpstreamTest};
 use super::settings::MIN_TEST_TIMEOUT;
@@ -35,14 +35,26 @@ impl Upstream {
         sender
     }
 
-    /// Returns whether the upstream also refuses a name that no filter would block. The name is
-    /// always the same, so that a filter answers from its cache.
+    /// Returns whether the upstream also refuses a name that no filter would block.
     pub(crate) async fn refuses_any_name(&self, deadline: Instant) -> bool {
-        let deadline = deadline.min(Instant::now() + MIN_TEST_TIMEOUT);
-        let response = self
-            .query(&self.question_for_unused_name("portolan-check"), deadline)
-            .await;
+        let response = self.query_harmless_name(deadline).await;
         response.is_ok_and(|message| message.rcode() == Rcode::REFUSED)
+    }
+
+    /// Returns whether the upstream refuses such a name, or cannot be asked for it, as with a bad
+    /// certificate. A slow upstream is left to the probes.
+    pub(crate) async fn turns_away_any_name(&self, deadline: Instant) -> bool {
+        match self.query_harmless_name(deadline).await {
+            Ok(message) => message.rcode() == Rcode::REFUSED,
+            Err(error) => !error.is_timeout() && !error.is_local(),
+        }
+    }
+
+    /// Asks for a name that is always the same, so that a filter answers from its cache.
+    async fn query_harmless_name(&self, deadline: Instant) -> Result<Message, ExchangeError> {
+        let deadline = deadline.min(Instant::now() + MIN_TEST_TIMEOUT);
+        self.query(&self.question_for_unused_name("portolan-check"), deadline)
+            .await
     }
 
     fn take_due_test(self: &Arc<Self>) -> Option<UpstreamTest> {

@@ -1,4 +1,4 @@
-//! Decides which names are private, and which clients get them.
+//! Decides which clients get private names.
 //!
 //! The clients that may use the forwarder are ours. That is the `forward` directive for the name, or
 //! the listener's one for all names. Where there is neither, the local networks are ours.
@@ -9,10 +9,10 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use portolan_forward::{
-    AllowFrom, AllowedClients, ForwardStanza, NeighborNetworks, client_network, is_single_label,
+    AllowFrom, AllowedClients, ForwardStanza, NeighborNetworks, client_network,
+    is_private_local_name,
 };
-use portolan_namespace::is_public_suffix;
-use portolan_proto::{Class, Name, Qname, Rtype, is_private, is_reverse};
+use portolan_proto::{Class, Name, Qname, Rtype, is_reverse};
 
 use super::routes::ZoneRoutes;
 use crate::local::{CnameChainEnd, LocalLookupResult};
@@ -184,7 +184,7 @@ impl RuntimeServerBlock {
     }
 
     fn is_private_name(&self, qname: &Qname, qtype: Rtype) -> bool {
-        is_outside_public_dns(qname.as_wire(), qtype)
+        is_private_local_name(qname, qtype)
             || self
                 .resolver()
                 .is_some_and(|resolver| resolver.is_in_private_zone(qname, qtype))
@@ -198,62 +198,5 @@ impl RuntimeServerBlock {
         };
         query.qtype == Rtype::SOA
             && (transfers.is_allowed)(&query.qname.to_name(), request.client.ip(), None)
-    }
-}
-
-/// Returns whether the public DNS cannot have a name, which is in lower-case wire form.
-fn is_outside_public_dns(name: &[u8], qtype: Rtype) -> bool {
-    let number = |label: &[u8]| str::from_utf8(label).ok()?.parse().ok();
-    match last_labels(name) {
-        [.., b""] => false,
-        // RFC 8375.
-        [.., b"home", b"arpa"] => true,
-        [_, second, first, b"in-addr", b"arpa"] => number(first)
-            .is_some_and(|first| is_private([first, number(second).unwrap_or(0), 0, 0].into())),
-        // Unique local addresses (RFC 4193), and link-local ones.
-        [_, b"c" | b"d", b"f", b"ip6", b"arpa"]
-        | [b"8" | b"9" | b"a" | b"b", b"e", b"f", b"ip6", b"arpa"] => true,
-        [.., top_level] => is_single_label(name, qtype) || !is_public_suffix(&[top_level]),
-    }
-}
-
-/// Returns the last labels of a name in wire form, with empty ones in front if it has fewer.
-fn last_labels(mut name: &[u8]) -> [&[u8]; 5] {
-    let mut last = [&[][..]; 5];
-    while let Some((&length @ 1.., rest)) = name.split_first()
-        && let Some((label, rest)) = rest.split_at_checked(length.into())
-    {
-        let [_, kept @ ..] = last;
-        last = [kept[0], kept[1], kept[2], kept[3], label];
-        name = rest;
-    }
-    last
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::testing::name;
-
-    #[test]
-    fn private_names_are_those_that_the_public_dns_cannot_have() {
-        let private = "home.arpa nas.home.arpa nas.lan a.b.c.d.e.f.internal web.docker printer.local \
-                       nas media 10.in-addr.arpa 5.0.16.172.in-addr.arpa 1.168.192.in-addr.arpa \
-                       1.0.64.100.in-addr.arpa 1.0.d.f.ip6.arpa 0.8.e.f.ip6.arpa";
-        let public = ". example.org a.b.c.d.e.example.co.uk home.example.org lan.org ipv4only.arpa \
-                      _dns.resolver.arpa 172.in-addr.arpa 5.0.32.172.in-addr.arpa in-addr.arpa \
-                      10.113.0.203.in-addr.arpa x.in-addr.arpa 8.b.d.0.1.0.0.2.ip6.arpa a.xn--p1ai";
-        for (names, expected) in [(private, true), (public, false)] {
-            for text in names.split_whitespace() {
-                let found = is_outside_public_dns(name(text).as_wire(), Rtype::A);
-                assert_eq!(found, expected, "{text}");
-            }
-        }
-    }
-
-    #[test]
-    fn the_delegation_of_a_top_level_domain_is_public() {
-        assert!(!is_outside_public_dns(name("media").as_wire(), Rtype::NS));
-        assert!(is_outside_public_dns(name("lan").as_wire(), Rtype::SOA));
     }
 }
