@@ -65,6 +65,8 @@ const REFUSED: &[(&str, &str)] = &[
          1.1.1.10 1.1.1.11 1.1.1.12 1.1.1.13 1.1.1.14 1.1.1.15 1.1.1.16",
         "more than 15 TOs configured: 16",
     ),
+    ("forward . backup=192.0.2.1", "all upstreams are backups"),
+    ("forward . 192.0.2.1 backup=", "invalid address"),
     ("forward . tls://1.1.1.1/x", "paths are not allowed"),
     ("forward . a27.0.0.1", "failed to resolve \"a27.0.0.1\""),
     (
@@ -184,6 +186,20 @@ fn encrypted_upstreams_are_read() {
             "{text}"
         );
     }
+}
+
+#[test]
+fn backups_come_last() {
+    let forward = stanza("forward . backup=tls://192.0.2.2 192.0.2.1 backup")
+        .forward
+        .remove(0);
+    let are_encrypted: Vec<_> = forward
+        .upstreams
+        .iter()
+        .map(UpstreamConfig::is_encrypted)
+        .collect();
+    assert_eq!(are_encrypted, [false, false, true]);
+    assert_eq!(forward.backup_count, 1);
 }
 
 #[test]
