@@ -39,7 +39,7 @@ def portolan(corefile: str, scheme: str, place: Placement) -> str:
 
 
 def unbound(uses_tls: bool, place: Placement) -> str:
-    """Returns a configuration with prefetching and immediate stale answers, and without validation."""
+    """Returns a configuration with prefetching, with stale answers only if the upstreams are slow, and without validation."""
     suffix = f"@853#{SERVER_NAME}" if uses_tls else ""
     return f"""
 server:
@@ -53,7 +53,7 @@ server:
     module-config: iterator
     prefetch: yes
     serve-expired: yes
-    serve-expired-client-timeout: 0
+    serve-expired-client-timeout: 1800
     tls-cert-bundle: {place.authority}
 forward-zone:
     name: "."

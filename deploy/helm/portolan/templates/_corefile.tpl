@@ -22,8 +22,7 @@
         expire 2m
     }
     cache 300 {
-        serve_stale 24h
-        immediate_addresses 1h
+        serve_stale 24h verify
     }
     {{- end }}
     errors

@@ -25,13 +25,10 @@ const DEFAULT_MAX_TTL: u32 = 3_600;
 const DEFAULT_MAX_DENIAL_TTL: u32 = 1_800;
 
 /// The stale answers of the ready set-up.
-const STALE_ANSWERS: [&str; 4] = [
-    "# Answer at once with an address that expired within the last hour, and refresh it.",
-    "# Other expired answers are used if the upstreams fail or are very slow, for up to a day.",
-    "serve_stale 24h",
-    IMMEDIATE_ADDRESSES,
+const STALE_ANSWERS: [&str; 2] = [
+    "# Expired answers are used if the upstreams fail or are very slow, for up to a day.",
+    "serve_stale 24h verify",
 ];
-const IMMEDIATE_ADDRESSES: &str = "immediate_addresses 1h";
 
 /// The limits that leave room for lists within the 256 MiB of the ready set-up.
 const MAX_CAPACITY: u32 = 50_000;
@@ -110,7 +107,7 @@ impl CacheDraft {
                 duration_text(duration),
                 ttl.unwrap_or_default()
             ));
-            properties.push(IMMEDIATE_ADDRESSES.to_owned());
+            properties.push("immediate_addresses 1h".to_owned());
         } else if self.stale_for.is_none() {
             properties.extend(STALE_ANSWERS.map(str::to_owned));
         }

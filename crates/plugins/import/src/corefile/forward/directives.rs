@@ -9,14 +9,22 @@ use crate::corefile::writer::{CorefileWriter, joined, word_lines};
 
 const QUAD9: &str = "tls://9.9.9.9%dns.quad9.net tls://149.112.112.112%dns.quad9.net";
 
+const BACKUPS: &str = "backup=tls://1.1.1.2%security.cloudflare-dns.com \
+                       backup=tls://1.0.0.2%security.cloudflare-dns.com";
+
+const TIME_SERVER_BACKUPS: &str = "backup=tls://1.1.1.2%security.cloudflare-dns.com backup=1.1.1.2";
+
+const BACKUP_COMMENT: &str =
+    "# Cloudflare is asked only while Quad9 is silent, refuses this host or has a bad certificate.";
+
 const IN_ORDER: [&str; 2] = ["policy sequential", "failover SERVFAIL REFUSED"];
 
 const TIME_SERVERS: &str = "pool.ntp.org ntp.ubuntu.com ntp-bootstrap.ubuntu.com time.cloudflare.com time.google.com time1.google.com";
 
 const TIME_SERVER_COMMENT: [&str; 3] = [
     "# Only the time servers above get here. TLS fails while the date is wrong, so their names",
-    "# may go to the last upstream unencrypted, and the host can set its clock.",
-    "# That upstream also resolves the host names in UPSTREAMS if this host cannot.",
+    "# may go to the last upstreams unencrypted, and the host can set its clock.",
+    "# The last one also resolves the host names in UPSTREAMS if this host cannot.",
 ];
 
 const ROUTER_EXAMPLE: [&str; 4] = [
@@ -64,6 +72,9 @@ impl ForwardDraft {
             local_lines(None),
         ]
         .concat();
+        if self.upstreams.is_empty() {
+            file.line(BACKUP_COMMENT);
+        }
         // The time servers need room for one more upstream.
         if !self.has_room() {
             return file.directive(format_args!("forward . {upstreams}"), properties);
@@ -71,6 +82,11 @@ impl ForwardDraft {
         properties.push(format!("except {TIME_SERVERS}"));
         file.directive(format_args!("forward . {upstreams}"), properties);
         TIME_SERVER_COMMENT.iter().for_each(|line| file.line(line));
+        let upstreams = if self.upstreams.is_empty() {
+            format!("{{$UPSTREAMS:{QUAD9} {TIME_SERVER_BACKUPS}}}")
+        } else {
+            upstreams
+        };
         let last = self.plain_server().unwrap_or("9.9.9.9");
         let order = IN_ORDER.map(str::to_owned);
         file.directive(
@@ -126,7 +142,7 @@ impl ForwardDraft {
         let words =
             |upstreams: &[Upstream]| joined(upstreams.iter().map(|upstream| &upstream.text));
         let (upstreams, text) = match (own, self.upstreams.as_slice()) {
-            ([], []) => (Vec::new(), format!("{{$UPSTREAMS:{QUAD9}}}")),
+            ([], []) => (Vec::new(), format!("{{$UPSTREAMS:{QUAD9} {BACKUPS}}}")),
             ([], default) => {
                 let upstreams = [default, &self.fallbacks].concat();
                 let text = format!("{{$UPSTREAMS:{}}}", words(&upstreams));
