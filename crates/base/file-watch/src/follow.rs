@@ -6,7 +6,7 @@
 //! code path. Disk access and parsing run on the blocking pool.
 
 use std::collections::BTreeSet;
-use std::io::{self, ErrorKind};
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -81,23 +81,22 @@ impl FileMonitor {
         }
     }
 
-    /// Scans the paths, and reads and parses the files that have changed.
+    /// Scans the paths, and reads and parses the files that have changed. A file that `parse` refuses
+    /// has an error, and is tried again as [`MemoryRetry`](crate::MemoryRetry) says.
     pub async fn scan<P: Send + 'static>(
         &mut self,
-        parse: impl Fn(&str, &[u8]) -> P + Send + 'static,
+        parse: impl FnMut(&str, &[u8]) -> Result<P, NotEnoughMemory> + Send + 'static,
     ) -> Result<FileScanResult<P>, FileTaskError> {
         let target = self.target();
         let list_all = move || {
             let list = |path: &String| paths::list(path, &target.selection);
             target.paths.iter().map(list).collect()
         };
-        self.scan_with(list_all, move |path, text| Ok(parse(path, text)))
-            .await
+        self.scan_with(list_all, parse).await
     }
 
     /// Scans like [`scan`](Self::scan), but `list` returns the listing of each path, and may block. This
-    /// suits formats whose files name each other. A file that `parse` refuses counts as unreadable, so later
-    /// scans try it again.
+    /// suits formats whose files name each other.
     pub async fn scan_with<P: Send + 'static>(
         &mut self,
         list: impl FnOnce() -> Vec<PathListing> + Send + 'static,
@@ -118,6 +117,12 @@ impl FileMonitor {
             withdrawn: plan.withdrawn,
             failures: self.unreadable_paths().difference(&before).count() as u64,
         })
+    }
+
+    /// Makes a later scan return a file again, because its content has turned out not to fit into the memory.
+    /// The attempt has taken the time `cost`. This is for content that is parsed after the scan.
+    pub fn retry_later(&mut self, path: &str, cost: Duration) {
+        self.files.retry_later(path, cost, clock::now());
     }
 
     /// Returns the errors that the last scan found.
@@ -167,7 +172,8 @@ impl FileMonitor {
     /// Cancel safe as long as the caller scans after dropping the future.
     pub async fn wait_for_change(&self) {
         let Some(reload) = self.target.reload else {
-            return std::future::pending().await;
+            // Even a file that is to be read only once has not been read while it does not fit.
+            return clock::sleep_until(self.files.retry_deadline()).await;
         };
         let now = Instant::now();
         let regular = now + reload.max(MIN_SCAN_INTERVAL);
@@ -179,11 +185,6 @@ impl FileMonitor {
             () = self.watcher.changed() => {}
             () = tokio::time::sleep_until(next.max(now + MIN_SCAN_INTERVAL)) => {}
         }
-    }
-
-    /// Waits only for a change notification.
-    pub async fn changed(&self) {
-        self.watcher.changed().await;
     }
 
     /// Adds a path to monitor, or raises a problem if there are already too many.
@@ -296,7 +297,9 @@ impl FileMonitor {
             .filter(|error| {
                 matches!(
                     error.kind,
-                    PathErrorKind::TooLarge | PathErrorKind::Unreadable(..)
+                    PathErrorKind::TooLarge
+                        | PathErrorKind::NoMemory(_)
+                        | PathErrorKind::Unreadable(..)
                 )
             })
             .map(|error| error.path)
@@ -352,19 +355,26 @@ fn read_and_parse<P>(
     if is_writing() {
         return (FileReadStatus::OpenForWriting, None);
     }
+    let start = clock::now();
+    let failure = |error| match error {
+        PathErrorKind::NoMemory(error) => {
+            FileReadStatus::Refused(error, clock::now().saturating_duration_since(start))
+        }
+        error => FileReadStatus::Failed(error),
+    };
     match read(request, max_size, accepts_partial) {
         Ok(_) if is_writing() => (FileReadStatus::OpenForWriting, None),
         Ok(FileReadResult::Unsettled) => (FileReadStatus::Unsettled, None),
         Ok(FileReadResult::Unchanged(seen)) => (FileReadStatus::Read(seen), None),
         Ok(FileReadResult::Changed { seen, text }) => match parse(&request.path, &text) {
             Ok(parsed) => (FileReadStatus::Read(seen), Some(parsed)),
-            Err(error) => (FileReadStatus::Failed(io::Error::from(error).into()), None),
+            Err(error) => (failure(PathErrorKind::NoMemory(error)), None),
         },
         // The file existed a moment ago. The next scan determines what happened to it.
         Err(FileReadError::Io(error)) if error.kind() == ErrorKind::NotFound => {
             (FileReadStatus::Unsettled, None)
         }
-        Err(FileReadError::Io(error)) => (FileReadStatus::Failed(error.into()), None),
+        Err(FileReadError::Io(error)) => (failure(error.into()), None),
         Err(FileReadError::TooLarge(_)) => (FileReadStatus::Failed(PathErrorKind::TooLarge), None),
     }
 }

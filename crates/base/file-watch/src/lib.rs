@@ -11,6 +11,7 @@
 //! - `state` decides, without a clock or a disk, which files to read, which vanished files to keep,
 //!   and when to scan again.
 //! - `read` reads one file within size limits and detects whether it is still being written.
+//! - `retry` decides when a file that did not fit into the memory is tried again.
 //! - `watch` wakes the task when the operating system reports a change. All tasks share the one
 //!   instance in `inotify`.
 //! - `follow` drives all of these for a task.
@@ -25,6 +26,7 @@ mod mounts;
 pub mod paths;
 pub mod problems;
 mod read;
+mod retry;
 mod stamp;
 mod state;
 mod stopped;
@@ -37,6 +39,7 @@ pub use blocking::blocking;
 pub use follow::{FileMonitor, FileScanResult, LoadedFile};
 pub use mounts::is_stale_mount;
 pub use read::FileVersion;
+pub use retry::MemoryRetry;
 pub use stamp::FileStamp;
 pub use state::{PathError, PathErrorKind};
 pub use stopped::FileTaskError;

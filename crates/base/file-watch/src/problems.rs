@@ -6,6 +6,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use portolan_memory::NotEnoughMemory;
 use portolan_problems::{MAX_PER_KIND, Problem, ProblemKind, ProblemReporter};
 use tracing::{info, warn};
 
@@ -103,6 +104,7 @@ pub fn log_path(target: &FileMonitorConfig, path_error: &PathError, problem: &Pr
             );
         }
         PathErrorKind::TooLarge => &format!("larger than {} MiB", target.max_size >> 20),
+        PathErrorKind::NoMemory(error) => &error.to_string(),
         PathErrorKind::Unreadable(_, error) => error,
     };
     warn!(
@@ -128,6 +130,7 @@ pub fn cause(target: &FileMonitorConfig, path_error: &PathError) -> String {
         PathErrorKind::Empty => format!("The directory {path} contains no {}.", target.kind),
         PathErrorKind::TooMany => format!("{path} has more than {limit} files."),
         PathErrorKind::TooLarge => format!("{path} is larger than {} MiB.", target.max_size >> 20),
+        PathErrorKind::NoMemory(_) => format!("{path} cannot be read: not enough memory."),
         PathErrorKind::Unreadable(_, error) => format!("{path} cannot be read: {error}."),
     }
 }
@@ -150,6 +153,7 @@ pub fn remedy(target: &FileMonitorConfig, path_error: &PathError) -> String {
             "Merge some of the files, or remove those that are not needed.".to_owned()
         }
         PathErrorKind::TooLarge => target.size_remedy.to_owned(),
+        PathErrorKind::NoMemory(error) => return memory_remedy(*error, "make the file smaller"),
         PathErrorKind::Unreadable(ErrorKind::PermissionDenied, _) => format!(
             "Allow the user that the server runs as to read {path} and to enter the directories \
              above it."
@@ -158,9 +162,6 @@ pub fn remedy(target: &FileMonitorConfig, path_error: &PathError) -> String {
             "Specify a file instead of the directory. In a container, check the source of the \
              mount."
                 .to_owned()
-        }
-        PathErrorKind::Unreadable(ErrorKind::OutOfMemory, _) => {
-            "Raise the server's memory limit, or make the file smaller.".to_owned()
         }
         PathErrorKind::Unreadable(ErrorKind::InvalidInput, _) => {
             "Correct the pattern in the configuration.".to_owned()
@@ -171,6 +172,15 @@ pub fn remedy(target: &FileMonitorConfig, path_error: &PathError) -> String {
         }
     };
     with_restart(target, remedy)
+}
+
+/// Returns the remedy for a file that did not fit into the memory, with an `alternative` to a higher limit.
+pub fn memory_remedy(error: NotEnoughMemory, alternative: &str) -> String {
+    format!(
+        "The file is tried again. If there is still not enough memory, raise the limit of {} MiB, or \
+         {alternative}.",
+        error.limit_mib
+    )
 }
 
 /// Adds to a remedy that a restart is needed, if the files are read only once.
@@ -329,7 +339,9 @@ fn path_problem(
             "Files are read in name order, up to the limit.",
         ),
         PathErrorKind::TooLarge => problem(FILE_TOO_LARGE, consequence),
-        PathErrorKind::Unreadable(..) => problem(FILE_UNREADABLE, consequence),
+        PathErrorKind::NoMemory(_) | PathErrorKind::Unreadable(..) => {
+            problem(FILE_UNREADABLE, consequence)
+        }
     })
 }
 

@@ -24,6 +24,7 @@
 //! - A subdirectory that cannot be listed proves nothing about its own files.
 //! - A file that became empty may be between truncation and rewriting.
 //! - A file that ends within a line, or is open for writing, may be half written.
+//! - A file that does not fit into the memory may fit later.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -31,9 +32,12 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use portolan_memory::NotEnoughMemory;
+
 use crate::FileStamp;
 use crate::paths::PathListing;
 use crate::read::{FileReadRequest, FileVersion};
+use crate::retry::MemoryRetry;
 
 /// The tracked state of all files of one directive.
 #[derive(Debug)]
@@ -75,6 +79,8 @@ pub enum PathErrorKind {
     TooMany,
     /// A file exceeds the size limit.
     TooLarge,
+    /// A file or its content did not fit into the memory, and is tried again.
+    NoMemory(NotEnoughMemory),
     /// The path cannot be read, with the kind and the text of the error.
     Unreadable(io::ErrorKind, String),
 }
@@ -90,6 +96,8 @@ pub(crate) enum FileReadStatus {
     Read(FileVersion),
     /// The file cannot be read.
     Failed(PathErrorKind),
+    /// The file does not fit into the memory, which has taken this time to find out.
+    Refused(NotEnoughMemory, Duration),
 }
 
 /// A path from the configuration, with its current error.
@@ -120,6 +128,9 @@ struct TrackedFile {
     forgotten: bool,
     /// Whether the last attempt to read the file found it open for writing.
     is_open: bool,
+    /// Whether the file did not fit into the memory, and has not been read since.
+    is_refused: bool,
+    retry: MemoryRetry,
     error: Option<PathErrorKind>,
 }
 
@@ -250,9 +261,22 @@ impl FileTracker {
                 entry.due = seen.recent.then(|| now + VERIFY_AFTER);
                 entry.loaded = Some(seen);
                 entry.forgotten = false;
+                entry.is_refused = false;
                 entry.error = None;
             }
             FileReadStatus::Failed(error) => entry.error = Some(error),
+            FileReadStatus::Refused(error, cost) => {
+                entry.error = Some(PathErrorKind::NoMemory(error));
+                entry.schedule_retry(cost, now);
+            }
+        }
+    }
+
+    /// Schedules another read of a file whose content has turned out not to fit into the memory.
+    pub(crate) fn retry_later(&mut self, path: &str, cost: Duration, now: Instant) {
+        if let Some(entry) = self.entries.get_mut(path) {
+            entry.forgotten = true;
+            entry.schedule_retry(cost, now);
         }
     }
 
@@ -260,6 +284,7 @@ impl FileTracker {
     pub(crate) fn forget(&mut self) {
         for entry in self.entries.values_mut() {
             entry.forgotten = true;
+            entry.due = None;
         }
     }
 
@@ -280,6 +305,15 @@ impl FileTracker {
                 ]
             })
             .flatten()
+            .min()
+    }
+
+    /// Returns the earliest time at which a file that did not fit into the memory is read again, if any.
+    pub(crate) fn retry_deadline(&self) -> Option<Instant> {
+        self.entries
+            .values()
+            .filter(|entry| entry.is_refused)
+            .filter_map(|entry| entry.due)
             .min()
     }
 
@@ -373,7 +407,10 @@ impl FileTracker {
 
 impl From<io::Error> for PathErrorKind {
     fn from(error: io::Error) -> Self {
-        Self::Unreadable(error.kind(), error.to_string())
+        match error.downcast() {
+            Ok(refusal) => Self::NoMemory(refusal),
+            Err(error) => Self::Unreadable(error.kind(), error.to_string()),
+        }
     }
 }
 
@@ -383,6 +420,9 @@ impl TrackedFile {
         let known = self.stamp.replace(stamp);
         if started && known.is_none_or(|known| known.size != stamp.size) {
             self.size_changed = Some(now);
+        }
+        if known != Some(stamp) {
+            self.retry = MemoryRetry::default();
         }
         let had_content = self.loaded.is_some_and(|seen| seen.has_content);
         if stamp.size == 0 && had_content {
@@ -394,16 +434,22 @@ impl TrackedFile {
         } else {
             self.emptied = None;
         }
-        let due = self.due.is_some_and(|due| due <= now);
-        if due || self.forgotten {
+        if self.due.is_some_and(|due| due <= now) {
             return true;
         }
         // Only a successful read clears an error, and a change of permissions does not change the
         // stamp.
-        let differs = self.error.is_some() || self.loaded.is_none_or(|seen| seen.stamp != stamp);
+        let differs = self.forgotten
+            || self.error.is_some()
+            || self.loaded.is_none_or(|seen| seen.stamp != stamp);
         // A file with a scheduled retry is not read before then, unless it changes.
         let waited_for = self.due.is_some() && known == Some(stamp);
         differs && !waited_for
+    }
+
+    fn schedule_retry(&mut self, cost: Duration, now: Instant) {
+        self.is_refused = true;
+        self.due = Some(now + self.retry.next_delay(cost));
     }
 
     /// Builds the request to read the file, and clears its timers.

@@ -13,8 +13,8 @@ use tokio::sync::{mpsc, watch};
 pub struct FileTaskHandle {
     /// The progress, which is complete once all files exist, have been parsed and are served.
     pub state: watch::Receiver<LoadState>,
-    /// The files that cannot be parsed at all. A hosts file is among them only if it does not fit into the memory.
-    pub broken: watch::Receiver<BTreeSet<Arc<str>>>,
+    /// The files that do not fit into the memory.
+    pub oversized: watch::Receiver<BTreeSet<Arc<str>>>,
     /// The number of ignored lines in each file that is read line by line.
     pub(crate) bad_lines: watch::Receiver<BTreeMap<Arc<str>, usize>>,
 }
@@ -24,8 +24,7 @@ pub struct FileTaskHandle {
 #[derive(Debug)]
 pub(crate) struct FileRecordSink {
     rows: RowSender,
-    /// Publishes the set of files that cannot be parsed.
-    broken: watch::Sender<BTreeSet<Arc<str>>>,
+    oversized: watch::Sender<BTreeSet<Arc<str>>>,
     bad_lines: watch::Sender<BTreeMap<Arc<str>, usize>>,
 }
 
@@ -34,26 +33,20 @@ impl FileRecordSink {
     pub(crate) fn new(changes: mpsc::Sender<RecordChangeBatch>) -> (Self, FileTaskHandle) {
         let sink = Self {
             rows: RowSender::new(changes),
-            broken: watch::Sender::default(),
+            oversized: watch::Sender::default(),
             bad_lines: watch::Sender::default(),
         };
         let handle = FileTaskHandle {
             state: sink.rows.state(),
-            broken: sink.broken.subscribe(),
+            oversized: sink.oversized.subscribe(),
             bad_lines: sink.bad_lines.subscribe(),
         };
         (sink, handle)
     }
 
-    /// Records whether a file exists but cannot be parsed.
-    pub(crate) fn set_broken(&self, path: &Arc<str>, is_broken: bool) {
-        self.broken.send_if_modified(|broken| {
-            if is_broken {
-                broken.insert(Arc::clone(path))
-            } else {
-                broken.remove(path)
-            }
-        });
+    /// Records the files that do not fit into the memory.
+    pub(crate) fn set_oversized(&self, paths: BTreeSet<Arc<str>>) {
+        self.oversized.send_replace(paths);
     }
 
     /// Records the number of ignored lines in a file, or with `None` that the file is gone.
@@ -62,11 +55,6 @@ impl FileRecordSink {
             Some(count) => _ = files.insert(Arc::clone(path), count),
             None => _ = files.remove(path),
         });
-    }
-
-    /// Returns whether any file cannot be parsed.
-    pub(crate) fn has_broken_files(&self) -> bool {
-        !self.broken.borrow().is_empty()
     }
 
     /// Returns whether no batch of changes has been sent to the record table yet.
@@ -85,7 +73,7 @@ impl FileRecordSink {
         changes: Vec<SourceRecordsUpdate>,
         monitor: &FileMonitor,
     ) -> Result<(), FileTaskError> {
-        let reached = if self.has_broken_files() || !monitor.has_read_required() {
+        let reached = if !monitor.has_read_required() {
             LoadState::Partial
         } else if monitor.has_read_all() {
             LoadState::Complete

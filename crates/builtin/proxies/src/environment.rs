@@ -53,7 +53,7 @@ impl ProxyEnvironment {
         let Some(monitor) = &mut self.monitor else {
             return Ok(false);
         };
-        let scan = monitor.scan(|_, text| env_file::parse(text)).await?;
+        let scan = monitor.scan(|_, text| Ok(env_file::parse(text))).await?;
         monitor.report(|_| true);
         let plugin = monitor.target().plugin;
         let mut changed = false;

@@ -7,15 +7,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use portolan_file_watch::paths::{
     self, DirectoryScanMode, FileSelectionRules, ListedFile, PathListing, is_absent,
 };
 use portolan_file_watch::{
-    FileMonitor, FileMonitorConfig, FileScanResult, FileTaskError, PathErrorKind, blocking,
+    FileMonitor, FileMonitorConfig, FileScanResult, FileTaskError, MemoryRetry, PathErrorKind,
+    blocking,
 };
-use portolan_memory::GrowthBudget;
+use portolan_memory::{GrowthBudget, NotEnoughMemory};
 use portolan_proto::Name;
 use portolan_runtime::clock;
 use portolan_state::StateDirectory;
@@ -72,6 +73,7 @@ pub(crate) struct ProxyReader {
     is_search_due: bool,
     /// The time at which the sites that did not fit into the memory are tried again.
     retry_at: Option<Instant>,
+    retry: MemoryRetry,
     is_first_scan: bool,
     /// The place and the variant of the store, until the first scan has opened that.
     unopened_store: Option<(StateDirectory, String)>,
@@ -112,9 +114,6 @@ struct FileOwner {
 
 /// The maximum number of rounds in one scan. The next scan goes on with any includes that are left.
 const MAX_SCAN_ROUNDS: usize = MAX_DEPTH + 1;
-
-/// The time after which sites that did not fit are tried again. The memory may be short only for a moment.
-const MEMORY_RETRY_DELAY: Duration = Duration::from_secs(15);
 
 impl ReaderSettings {
     /// Returns the settings that complete names, each on a line after a line break.
@@ -164,6 +163,7 @@ impl ProxyReader {
             tree: Arc::new(tree),
             is_search_due: true,
             retry_at: None,
+            retry: MemoryRetry::default(),
             is_first_scan: true,
             unopened_store: settings
                 .state_directory
@@ -196,7 +196,9 @@ impl ProxyReader {
         if std::mem::replace(&mut self.user, user) != user {
             self.monitor.forget();
         }
-        self.is_search_due |= self.retry_at.is_some_and(|time| time <= clock::now());
+        let start = clock::now();
+        let is_retry = self.retry_at.is_some_and(|time| time <= start);
+        self.is_search_due |= is_retry;
         let mut latest = None;
         for _ in 0..MAX_SCAN_ROUNDS {
             self.read_files().await?;
@@ -222,7 +224,11 @@ impl ProxyReader {
             self.reporter.find_empty_roots(&self.tree, search);
             self.add_earlier_sites(search);
             let has_refused = search.limit_memory(&served.collect());
-            self.retry_at = has_refused.then(|| clock::now() + MEMORY_RETRY_DELAY);
+            if !is_retry {
+                self.retry = MemoryRetry::default();
+            }
+            let cost = clock::now().saturating_duration_since(start);
+            self.retry_at = has_refused.then(|| clock::now() + self.retry.next_delay(cost));
             self.reporter.report_omissions(search);
             if let Some((metrics, gauges)) = &self.metrics {
                 metrics.reloads.inc();
@@ -361,7 +367,7 @@ impl ProxyReader {
             let Some(owner) = owners.get(path) else {
                 return Ok(None);
             };
-            let parsed = ParsedFile::parse(*owner, path, text, &variables);
+            let parsed = ParsedFile::parse(*owner, path, text, &variables)?;
             let bytes = parsed.memory();
             let old_bytes = tree.files.get(path).map_or(0, ConfigFile::memory);
             replacements.spend(bytes.min(old_bytes))?;
@@ -456,8 +462,13 @@ impl ParsedFile {
         }
     }
 
-    fn parse(owner: FileOwner, path: &str, text: &[u8], variables: &EnvVariables) -> Self {
-        match owner.proxy {
+    fn parse(
+        owner: FileOwner,
+        path: &str,
+        text: &[u8],
+        variables: &EnvVariables,
+    ) -> Result<Self, NotEnoughMemory> {
+        Ok(match owner.proxy {
             Proxy::Nginx => {
                 let (file, error) = NginxFile::parse(text);
                 Self::NginxOrCaddy(ConfigFile::Nginx(file), error)
@@ -467,9 +478,15 @@ impl ParsedFile {
                 Self::NginxOrCaddy(ConfigFile::Caddy(file), error)
             }
             Proxy::Traefik => {
-                Self::Traefik(owner.root_index, traefik::parse(path, text, variables))
+                let routers = traefik::parse(path, text, variables);
+                if let Err(error) = &routers
+                    && let Some(refusal) = error.memory_refusal()
+                {
+                    return Err(refusal);
+                }
+                Self::Traefik(owner.root_index, routers)
             }
-        }
+        })
     }
 }
 

@@ -151,10 +151,7 @@ fn is_forbidden(error: &PathError) -> bool {
 }
 
 fn is_refused(error: &PathError) -> bool {
-    matches!(
-        error.kind,
-        PathErrorKind::Unreadable(ErrorKind::OutOfMemory, _)
-    )
+    matches!(error.kind, PathErrorKind::NoMemory(_))
 }
 
 fn missing_problem(path: &str) -> Problem {

@@ -285,6 +285,54 @@ fn forgotten_files_are_read_again_once() {
     assert!(model.scan(3000, &[("a", 10)]).reads.is_empty());
 }
 
+#[test]
+fn a_file_that_does_not_fit_is_read_again_after_growing_delays() {
+    let mut model = TrackerFixture::loaded("a", 10);
+    // A scan that forgets the files must not leave the refused one due at each later scan.
+    model.state.forget();
+    for (at, next) in [(1_000, 6_000), (6_000, 16_000), (16_000, 36_000)] {
+        let request = model.scan(at, &[("a", 20)]).reads.remove(0);
+        model.refuse(at, &request);
+        assert_eq!(model.errors(), [PathErrorKind::NoMemory(REFUSAL)]);
+        assert_eq!(model.state.deadline(), Some(model.at(next)));
+        assert_eq!(model.state.retry_deadline(), Some(model.at(next)));
+        assert!(model.scan(next - 1, &[("a", 20)]).reads.is_empty());
+    }
+    assert_eq!(model.scan(36_000, &[("a", 20)]).reads.len(), 1);
+    model.load(36_000, "a", 20);
+    assert!(model.errors().is_empty());
+    assert_eq!(model.state.deadline(), None);
+}
+
+#[test]
+fn a_new_version_of_a_file_that_did_not_fit_is_read_at_once() {
+    let mut model = TrackerFixture::new();
+    for (at, size) in [(0, 20), (1_000, 30)] {
+        let request = model.scan(at, &[("a", size)]).reads.remove(0);
+        model.refuse(at, &request);
+        assert_eq!(model.state.deadline(), Some(model.at(at + 5_000)));
+    }
+}
+
+#[test]
+fn content_that_is_refused_after_the_scan_is_passed_on_again() {
+    let mut model = TrackerFixture::loaded("a", 10);
+    for (at, next) in [(0, 5_000), (5_000, 15_000)] {
+        let now = model.at(at);
+        model.state.retry_later("a", Duration::ZERO, now);
+        assert!(model.scan(next - 1, &[("a", 10)]).reads.is_empty());
+        let request = model.scan(next, &[("a", 10)]).reads.remove(0);
+        assert_eq!(request.digest, None);
+        model.load(next, "a", 10);
+    }
+    assert_eq!(model.state.retry_deadline(), None);
+}
+
+const REFUSAL: NotEnoughMemory = NotEnoughMemory {
+    free_mib: 0,
+    limit_mib: 128,
+};
+
 /// A `FileTracker` with one configured path and a simulated clock that starts at 0 ms.
 struct TrackerFixture {
     state: FileTracker,
@@ -344,6 +392,12 @@ impl TrackerFixture {
 
     fn errors(&self) -> Vec<PathErrorKind> {
         self.state.errors().into_iter().map(|it| it.kind).collect()
+    }
+
+    fn refuse(&mut self, at: u64, request: &FileReadRequest) {
+        let now = self.at(at);
+        let outcome = FileReadStatus::Refused(REFUSAL, Duration::ZERO);
+        self.state.complete(request, outcome, now);
     }
 
     fn unsettled(&mut self, at: u64, request: &FileReadRequest) {

@@ -95,7 +95,7 @@ impl NameSource for HostsFileConfig {
             state: task.state.clone(),
         };
         Ok(StartedSource {
-            oversized_files: Some(task.broken.clone()),
+            oversized_files: Some(task.oversized.clone()),
             ..StartedSource::new(vec![load], Arc::new(HostsInspector { config, task }))
         })
     }

@@ -1,13 +1,12 @@
 //! The task of one `hosts` directive, which monitors its files and sends their rows to the table.
 
-use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use portolan_file_watch::paths::{DirectoryScanMode, FileSelectionRules, NULL_DEVICE};
 use portolan_file_watch::{
-    FileMonitor, FileMonitorConfig, FileScanResult, FileTaskError, path_texts, problems,
+    FileMonitor, FileMonitorConfig, FileScanResult, FileTaskError, PathErrorKind, path_texts,
+    problems,
 };
 use portolan_memory::NotEnoughMemory;
 use portolan_problems::{Problem, ProblemReporter};
@@ -76,68 +75,66 @@ impl HostsTask {
     async fn run(mut self) -> FileTaskError {
         let target = self.monitor.target();
         loop {
-            let is_first = self.sink.is_fresh();
             let round =
                 problems::while_loading(&target, problems::SLOW_RELOAD, self.scan_and_publish());
             if let Err(error) = round.await {
                 return error;
             }
-            if is_first && self.sink.has_broken_files() {
-                tokio::select! {
-                    () = tokio::time::sleep(SECOND_ATTEMPT_DELAY) => {}
-                    () = self.monitor.changed() => {}
-                }
-                self.monitor.forget();
-            } else {
-                self.monitor.wait_for_change().await;
-            }
+            self.monitor.wait_for_change().await;
         }
     }
 
     /// Scans the files once and sends the changes.
     async fn scan_and_publish(&mut self) -> Result<(), FileTaskError> {
         let options = self.options.clone();
-        let memory = RefCell::new(HostsMemory::default());
+        let mut memory = HostsMemory::default();
         let scan = self
             .monitor
-            .scan(move |_, text| parse_file(text, &options, &mut memory.borrow_mut()))
+            .scan(move |_, text| parse_file(text, &options, &mut memory))
             .await?;
-        self.monitor.report(|_| true);
+        self.report_paths();
         let changes = self.process_scan(scan);
         self.publish(changes).await?;
         self.monitor.watch().await;
         Ok(())
     }
 
+    /// Reports the paths that cannot be read. A file that does not fit into the memory has its own remedy.
+    fn report_paths(&self) {
+        self.monitor
+            .report(|error| !matches!(error.kind, PathErrorKind::NoMemory(_)));
+        let refused: BTreeMap<_, _> = self
+            .monitor
+            .errors()
+            .into_iter()
+            .filter_map(|error| match error.kind {
+                PathErrorKind::NoMemory(refusal) => Some((error.path, refusal)),
+                _ => None,
+            })
+            .collect();
+        let described = refused
+            .iter()
+            .map(|(path, refusal)| not_enough_memory(path, *refusal));
+        self.reporter.replace(problems::FILE_TOO_LARGE, described);
+        self.sink.set_oversized(refused.into_keys().collect());
+    }
+
     /// Converts the result of a scan to table changes, and updates metrics and problems.
-    fn process_scan(
-        &mut self,
-        scan: FileScanResult<Result<ParsedHosts, NotEnoughMemory>>,
-    ) -> Vec<SourceRecordsUpdate> {
+    fn process_scan(&mut self, scan: FileScanResult<ParsedHosts>) -> Vec<SourceRecordsUpdate> {
         let mut changes = Vec::new();
         for load in scan.loads {
             self.metrics.record_reload(load.seen.stamp.modified);
             let path = load.path;
-            if let Some(parsed) = &load.parsed {
-                self.sink.set_broken(&path, parsed.is_err());
-            }
-            match load.parsed {
-                Some(Ok(parsed)) => {
-                    self.reporter.clear(problems::FILE_TOO_LARGE, &path);
-                    self.report(&path, &parsed, |number| format!("{path}:{number}"));
-                    changes.push(self.change(RecordSource::file(&HOSTS_FILE, path), parsed));
-                }
-                Some(Err(error)) => self.reporter.raise(not_enough_memory(&path, error)),
-                None => {}
+            if let Some(parsed) = load.parsed {
+                self.report(&path, &parsed, |number| format!("{path}:{number}"));
+                changes.push(self.change(RecordSource::file(&HOSTS_FILE, path), parsed));
             }
         }
         for path in scan.withdrawn {
             info!(plugin = PLUGIN, hostsfile = %path, "hosts file is gone, entries withdrawn");
             self.gauges.remove(&path);
             self.sink.set_bad_lines(&path, None);
-            self.sink.set_broken(&path, false);
             self.reporter.clear(BAD_HOSTS_LINES, &path);
-            self.reporter.clear(problems::FILE_TOO_LARGE, &path);
             self.reporter.clear(problems::DOUBTFUL_FILE, &path);
             changes.push(self.change(
                 RecordSource::file(&HOSTS_FILE, path),
@@ -231,24 +228,18 @@ impl HostsTask {
     }
 }
 
-fn not_enough_memory(
-    path: &str,
-    NotEnoughMemory {
-        free_mib,
-        limit_mib,
-    }: NotEnoughMemory,
-) -> Problem {
+fn not_enough_memory(path: &str, error: NotEnoughMemory) -> Problem {
     let title = format!("There is not enough memory for the names in {path}.");
     let detail = format!(
-        "Only {free_mib} of {limit_mib} MiB are free. An earlier version of the file stays in \
-         effect, if one was read."
+        "At the last attempt, {} MiB were free. An earlier version of the file stays in effect, if \
+         one was read.",
+        error.free_mib
     );
+    let remedy = problems::memory_remedy(error, "move the names that are blocked to a block list");
     Problem::new(problems::FILE_TOO_LARGE, path, title)
         .with_plugin(PLUGIN)
         .with_detail(detail)
-        .with_remedy(
-            "Raise the server's memory limit, or move the names that are blocked to a block list.",
-        )
+        .with_remedy(remedy)
 }
 
 /// Describes the files to monitor for a `hosts` directive.
@@ -279,10 +270,6 @@ pub(crate) fn target(config: &HostsFileConfig) -> FileMonitorConfig {
 }
 
 const PLUGIN: &str = "hosts";
-
-/// The time after which files that did not fit at first are read once more. A reload that has stopped
-/// waiting for them has freed their previous copy by then.
-const SECOND_ATTEMPT_DELAY: Duration = Duration::from_secs(5);
 
 /// The value of the metrics' file label for hosts entries that are written in the configuration.
 pub(super) const INLINE: &str = "inline";

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use std::rc::Rc;
 
 use portolan_gotemplate::{Template, TemplateError, UnresolvedValue, UnresolvedValues, is_marker};
+use portolan_memory::NotEnoughMemory;
 use portolan_proto::Name;
 use portolan_table::SitePort;
 use portolan_text::toml::{TomlSizeError, check_size};
@@ -93,6 +94,18 @@ pub(crate) enum TraefikFileError {
         /// The parser's error message.
         message: String,
     },
+}
+
+impl TraefikFileError {
+    /// Returns the cause if it is a lack of memory, and so no fault of the file.
+    pub(crate) fn memory_refusal(&self) -> Option<NotEnoughMemory> {
+        match self {
+            Self::Yaml(YamlError::Memory(error)) | Self::TomlSize(TomlSizeError::Memory(error)) => {
+                Some(*error)
+            }
+            _ => None,
+        }
+    }
 }
 
 /// Parses a Traefik file, as TOML or YAML depending on the extension of `path`.

@@ -1,10 +1,13 @@
 //! Reads one zone from its files. Blocks.
 
+use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
+use portolan_memory::NotEnoughMemory;
 use portolan_proto::Name;
-use portolan_zone::{InputFile, LoadedZone, ParseError, Zone, disk};
+use portolan_text::DecodeError;
+use portolan_zone::{InputFile, LoadedZone, ParseError, ParseErrorKind, Zone, disk};
 
 /// The result of reading one zone from its files.
 #[derive(Debug)]
@@ -16,7 +19,8 @@ pub(super) struct ZoneReadResult {
 }
 
 /// Reads a zone, or returns `None` if its main file cannot be read. Files whose text `known` returns are not
-/// read from disk again. The zone shares its unchanged names with an `earlier` version.
+/// read from disk again. The zone shares its unchanged names with an `earlier` version. Any lack of memory
+/// is returned as [`ParseErrorKind::Memory`].
 pub(super) fn read(
     apex: &Name,
     file: &Arc<str>,
@@ -30,22 +34,52 @@ pub(super) fn read(
         }),
         None => disk::open(Path::new(name)),
     };
-    let main = source(file).ok()?;
     let mut files = vec![Arc::clone(file)];
+    let main = match source(file) {
+        Ok(main) => main,
+        Err(error) => {
+            let result = Err(ParseError {
+                file: Arc::clone(file),
+                position: None,
+                kind: ParseErrorKind::Memory(memory_refusal(&error)?),
+            });
+            return Some(ZoneReadResult { result, files });
+        }
+    };
+    let mut include_refusal = None;
     let mut include = |from: &str, path: &str| {
         let path = disk::include_path(from, path)
             .to_string_lossy()
             .into_owned();
         files.push(path.as_str().into());
-        source(&path).map_err(|error| format!("{path}: {error}"))
+        source(&path).map_err(|error| {
+            include_refusal = memory_refusal(&error);
+            format!("{path}: {error}")
+        })
     };
     let loaded = match earlier {
         Some(earlier) => earlier.read_again(main, &mut include),
         None => Zone::read(apex, main, &mut include),
     };
-    let result = loaded.map(|loaded| {
-        let digest = loaded.zone.digest();
-        (loaded, digest)
-    });
+    let result = match loaded {
+        Ok(loaded) => {
+            let digest = loaded.zone.digest();
+            Ok((loaded, digest))
+        }
+        Err(mut error) => {
+            let refusal = match error.kind {
+                ParseErrorKind::Encoding(DecodeError::Memory(refusal)) => Some(refusal),
+                _ => include_refusal,
+            };
+            if let Some(refusal) = refusal {
+                error.kind = ParseErrorKind::Memory(refusal);
+            }
+            Err(error)
+        }
+    };
     Some(ZoneReadResult { result, files })
+}
+
+fn memory_refusal(error: &io::Error) -> Option<NotEnoughMemory> {
+    error.get_ref()?.downcast_ref().copied()
 }

@@ -49,27 +49,33 @@ impl ZoneFileReporter {
         });
     }
 
-    /// Reports a zone whose files have an error.
+    /// Reports a zone whose files have an error, or do not fit into the memory.
     pub(super) fn broken(&self, apex: &Name, error: &ParseError, is_served: bool) {
+        let (cause, remedy) = match error.kind {
+            ParseErrorKind::Memory(error) => (
+                "There is not enough memory for the zone.",
+                problems::memory_remedy(error, "make the zone smaller"),
+            ),
+            _ => (
+                "The zone file has an error.",
+                problems::with_restart(&self.target, format!("Correct {error}.")),
+            ),
+        };
         let (problem, message) = if is_served {
             let zone = subject(apex);
             let title = format!("The last change of the zone {zone} is not in effect.");
             let problem = self.about(apex, Problem::new(BAD_ZONE_FILE, zone, title));
-            let detail = "The zone file has an error. The previous content is still served.";
+            let detail = format!("{cause} The previous content is still served.");
             (
                 problem.with_detail(detail),
                 "zone not loaded, keeping the last",
             )
         } else {
-            let detail = "The zone file has an error. Queries for the zone get SERVFAIL.";
+            let detail = format!("{cause} Queries for the zone get SERVFAIL.");
             (
                 self.missing(apex).with_detail(detail),
                 "zone not loaded, its names are answered SERVFAIL",
             )
-        };
-        let remedy = match error.kind {
-            ParseErrorKind::Memory(error) => format!("There is {error}."),
-            _ => problems::with_restart(&self.target, format!("Correct {error}.")),
         };
         let problem = problem.with_remedy(remedy);
         self.reporter.raise_with(problem, |problem| {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use portolan_file_watch::{FileMonitor, FileTaskError, PathError, blocking, problems};
 use portolan_proto::Name;
-use portolan_runtime::Tasks;
+use portolan_runtime::{Tasks, clock};
 use portolan_zone::{LoadedZone, ParseError, ParseErrorKind, Zone, ZoneMap, ZoneUnavailable};
 use tokio::sync::watch;
 use tracing::{info, warn};
@@ -111,7 +111,7 @@ impl ZoneFileTask {
 
     /// Scans the files once, and publishes the zones if any have changed.
     async fn scan_and_publish(&mut self) -> Result<(), FileTaskError> {
-        let scan = self.monitor.scan(|_, text| text.to_vec()).await?;
+        let scan = self.monitor.scan(|_, text| Ok(text.to_vec())).await?;
         let texts: BTreeMap<Arc<str>, Vec<u8>> = scan
             .loads
             .into_iter()
@@ -159,11 +159,22 @@ impl ZoneFileTask {
                 (apex, file, served.map(|served| Arc::clone(&served.zone)))
             })
             .collect();
-        let readings = blocking(move || read_all(to_read, texts));
-        for (apex, file, reading) in readings.await? {
-            if let Some(reading) = reading {
-                self.apply_reading(apex, file, reading);
+        let start = clock::now();
+        let readings = blocking(move || read_all(to_read, texts)).await?;
+        let cost = clock::now().saturating_duration_since(start);
+        // Several zones may have one file.
+        let mut refused = BTreeSet::new();
+        for (apex, file, reading) in readings {
+            let Some(reading) = reading else { continue };
+            if let Err(error) = &reading.result
+                && matches!(error.kind, ParseErrorKind::Memory(_))
+            {
+                refused.insert(Arc::clone(&file));
             }
+            self.apply_reading(apex, file, reading);
+        }
+        for file in refused {
+            self.monitor.retry_later(&file, cost);
         }
         self.report_paths();
         if has_changed {
