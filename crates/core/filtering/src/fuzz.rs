@@ -4,9 +4,9 @@
 use portolan_proto::Rtype;
 
 use crate::lines::{ListLineReader, MAX_LINE_BYTES};
-use crate::load::{MAX_PATTERNS, find_line, parse_list};
+use crate::load::{find_line, parse_list};
 use crate::rule::{ListAuthor, RuleTarget, SkipReason, parse_line};
-use crate::rule_set::{RuleId, RuleMatch, RuleSetSize};
+use crate::rule_set::{RuleId, RuleMatch};
 use crate::subject::CheckedName;
 
 /// The number of rules that are checked, because each check reads the list again.
@@ -14,11 +14,7 @@ const MAX_CHECKED_RULES: usize = 16;
 
 /// Fuzzes the parser of lists. Returns whether the list is accepted and has rules.
 pub fn check(input: &[u8]) -> bool {
-    let allowance = RuleSetSize {
-        bytes: 1 << 20,
-        patterns: MAX_PATTERNS,
-    };
-    let Ok(list) = parse_list(input, allowance) else {
+    let Ok(list) = parse_list(input) else {
         return false;
     };
     for example in &list.examples {

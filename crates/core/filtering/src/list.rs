@@ -1,8 +1,8 @@
 //! The state of one list, which its task updates and queries read.
 
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::{Duration, SystemTime};
 
 use arc_swap::ArcSwap;
@@ -138,14 +138,26 @@ impl SharedList {
         self.name.store(Arc::new(name));
     }
 
-    /// Makes queries use a new version of the list.
-    pub fn publish(&self, rules: RuleSet) {
+    /// Makes queries use a new version of the list. Returns the previous one, for which the caller
+    /// must wait before it [compacts](Self::compact_step) the new one.
+    pub fn publish(&self, rules: RuleSet) -> Weak<RuleSet> {
         let has_addresses = rules.has_addresses();
         let has_badfilters = rules.has_badfilters();
-        self.rules.store(Arc::new(rules));
+        let previous = self.rules.swap(Arc::new(rules));
         self.has_addresses.store(has_addresses, Ordering::Relaxed);
         self.has_badfilters.store(has_badfilters, Ordering::Relaxed);
         self.is_loading.store(false, Ordering::Relaxed);
+        Arc::downgrade(&previous)
+    }
+
+    /// Rewrites a part of the rules without what is left of their previous version. Returns the rules
+    /// that this replaces, which take extra memory until they are dropped, or `None` if nothing was left.
+    /// Blocks.
+    pub fn compact_step(&self) -> Option<Weak<RuleSet>> {
+        let current = self.rules.load_full();
+        let compacted = Arc::new(current.compact_step()?);
+        self.rules.compare_and_swap(&current, compacted);
+        Some(Arc::downgrade(&current))
     }
 
     #[inline]

@@ -1,13 +1,15 @@
 //! Reads a whole list as a stream, and decides whether it is usable.
 
 use std::io::{self, ErrorKind, Read};
+use std::sync::Arc;
 use std::time::Duration;
 
 use hyper::StatusCode;
+use portolan_memory::{MemoryBudget, NotEnoughMemory, ensure_room};
 
 use crate::lines::{ListLineReader, MAX_LINE_BYTES, NumberedLine};
 use crate::rule::{ListAuthor, SkipReason, parse_line};
-use crate::rule_set::{RuleId, RuleSet, RuleSetBuilder, RuleSetSize};
+use crate::rule_set::{RuleId, RuleSet, RuleSetBuilder};
 use crate::service_catalog::parse_catalog;
 
 /// The number of patterns and regular expressions that all lists together may have.
@@ -18,6 +20,24 @@ const MAX_LOGGED_LINES: usize = 10;
 
 /// The number of characters of a line that are shown.
 const MAX_SHOWN_CHARACTERS: usize = 200;
+
+/// What a new version of a list may use, apart from the free memory.
+#[derive(Debug)]
+pub struct ListAllowance {
+    /// The version in use. The names that both have take their memory only once.
+    pub previous: Arc<RuleSet>,
+    /// The number of patterns and regular expressions.
+    pub patterns: usize,
+}
+
+/// The limits of one load, and what it has used of them.
+pub(crate) struct LoadMeter<'a> {
+    pub(crate) allowance: ListAllowance,
+    /// Charges a number of bytes to the memory budget.
+    pub(crate) spend: &'a mut dyn FnMut(usize) -> Result<(), NotEnoughMemory>,
+    /// The memory of the rules that has been charged so far.
+    charged: usize,
+}
 
 /// A list that has been read completely.
 #[derive(Debug)]
@@ -89,8 +109,8 @@ pub enum ListLoadError {
     TooManyPatterns,
     #[error("its regular expressions are too complex together")]
     ComplexRegexes,
-    #[error("the lists would need more than half of the memory that the server may use")]
-    OutOfMemory,
+    #[error(transparent)]
+    OutOfMemory(#[from] NotEnoughMemory),
 }
 
 /// The format of a file or a download.
@@ -110,19 +130,31 @@ impl ListLoadError {
             Self::Download(_) | Self::RetryLater(..) | Self::Read(_)
         )
     }
+
+    /// Returns whether the list did not fit into the memory, and no more is free now than it had.
+    pub fn still_lacks_memory(&self) -> bool {
+        let Self::OutOfMemory(error) = self else {
+            return false;
+        };
+        let more_bytes = error.free_mib.saturating_add(1).saturating_mul(1 << 20);
+        ensure_room(more_bytes.try_into().unwrap_or(usize::MAX)).is_err()
+    }
 }
 
 impl ListFormat {
-    /// Reads a list in this format that may use the resources in `allowance`. Blocks.
+    /// Reads a list in this format that may use `allowance` and the free memory. Blocks.
     pub fn parse(
         self,
         source: &mut dyn Read,
-        allowance: RuleSetSize,
+        allowance: ListAllowance,
         author: ListAuthor,
     ) -> Result<ParsedList, ListLoadError> {
+        let mut budget = MemoryBudget::default();
+        let mut spend = |bytes| budget.spend(bytes);
+        let meter = LoadMeter::new(allowance, &mut spend);
         match self {
-            Self::Rules => parse(source, allowance, author),
-            Self::Services => parse_catalog(source, allowance),
+            Self::Rules => parse(source, meter, author),
+            Self::Services => parse_catalog(source, meter),
         }
     }
 
@@ -135,16 +167,39 @@ impl ListFormat {
     }
 }
 
-impl RuleSetSize {
-    /// Fails if rules of this size need more than `allowance`.
-    pub(crate) fn check(self, allowance: Self) -> Result<(), ListLoadError> {
-        if self.patterns > allowance.patterns {
-            Err(ListLoadError::TooManyPatterns)
-        } else if self.bytes > allowance.bytes {
-            Err(ListLoadError::OutOfMemory)
-        } else {
-            Ok(())
+impl Default for ListAllowance {
+    /// Returns the allowance for the first version of the only list.
+    fn default() -> Self {
+        Self {
+            previous: Arc::default(),
+            patterns: MAX_PATTERNS,
         }
+    }
+}
+
+impl<'a> LoadMeter<'a> {
+    fn new(
+        allowance: ListAllowance,
+        spend: &'a mut dyn FnMut(usize) -> Result<(), NotEnoughMemory>,
+    ) -> Self {
+        Self {
+            allowance,
+            spend,
+            charged: 0,
+        }
+    }
+
+    /// Counts the rules that were added since the last call, and fails if they exceed a limit.
+    pub(crate) fn charge(&mut self, builder: &RuleSetBuilder) -> Result<(), ListLoadError> {
+        if builder.pattern_count() > self.allowance.patterns {
+            return Err(ListLoadError::TooManyPatterns);
+        }
+        let bytes = builder.bytes();
+        if bytes > self.charged {
+            (self.spend)(bytes - self.charged)?;
+            self.charged = bytes;
+        }
+        Ok(())
     }
 }
 
@@ -154,24 +209,21 @@ fn example(line: Option<&ListLine>) -> String {
     })
 }
 
-/// Reads a downloaded list that may use the resources in `allowance`. Blocks.
+/// Reads the first version of a downloaded list. Blocks.
 #[cfg(any(test, fuzzing))]
-pub(crate) fn parse_list(
-    source: impl Read,
-    allowance: RuleSetSize,
-) -> Result<ParsedList, ListLoadError> {
-    parse(source, allowance, ListAuthor::Publisher)
+pub(crate) fn parse_list(mut source: impl Read) -> Result<ParsedList, ListLoadError> {
+    ListFormat::Rules.parse(&mut source, ListAllowance::default(), ListAuthor::Publisher)
 }
 
 /// Reads a list. One of nothing but comments is valid here, because a user may have emptied a file.
 /// A local file, unlike a publisher's list, may block everything.
 fn parse(
     source: impl Read,
-    allowance: RuleSetSize,
+    mut meter: LoadMeter<'_>,
     author: ListAuthor,
 ) -> Result<ParsedList, ListLoadError> {
     let mut lines = ListLineReader::new(source)?;
-    let mut builder = RuleSetBuilder::new(author == ListAuthor::User);
+    let mut builder = RuleSetBuilder::new(&meter.allowance.previous, author == ListAuthor::User);
     let mut skipped_lines = 0;
     let mut examples = Vec::new();
     let mut foreign_lines = 0;
@@ -208,7 +260,7 @@ fn parse(
         if skipped_regexes > MAX_PATTERNS {
             return Err(ListLoadError::TooManyPatterns);
         }
-        builder.size().check(allowance)?;
+        meter.charge(&builder)?;
     }
     let rules = builder
         .finish()

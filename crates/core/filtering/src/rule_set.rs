@@ -3,48 +3,53 @@
 mod entries;
 mod patterns;
 mod samples;
+mod shards;
 
 use std::collections::BTreeSet;
 use std::fmt;
 use std::hash::{Hash as _, Hasher as _};
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use ipnet::IpNet;
 use portolan_household::expression::compile_one;
 use portolan_proto::MAX_NAME;
 
-use self::entries::{BYTES_PER_ENTRY, EntrySet, SetEntry};
+use self::entries::SetEntry;
 use self::patterns::{PatternEffect, PatternSet};
 pub use self::samples::NameSamples;
+use self::shards::{EntrySet, EntrySetBuilder};
 use crate::rule::{
     ListRule, NameScope, RuleRank, RuleTarget, SkipReason, TypeMatch, common_suffix, matched_suffix,
 };
 use crate::service_catalog::ServiceTable;
 use crate::subject::{self, CheckedName, name_fingerprint, network_fingerprint};
 
-/// The immutable rules of one list.
-#[derive(Default)]
+/// The immutable rules of one list. Clones share most of the memory.
+#[derive(Clone, Default)]
 pub struct RuleSet {
     entries: EntrySet,
     /// One bit for each length that a listed name has, so that some suffixes need no lookup.
     name_lengths: [u64; MAX_NAME.div_ceil(64)],
     v4_prefix_lengths: Vec<u8>,
     v6_prefix_lengths: Vec<u8>,
-    patterns: PatternSet,
+    patterns: Arc<PatternSet>,
     /// The rules that `$badfilter` cancels, sorted.
-    cancelled: Vec<RuleId>,
+    cancelled: Arc<[RuleId]>,
     /// The rules for a whole common suffix, which apply only in an allow list.
     held_back: BTreeSet<RuleId>,
     /// Some of the names that the rules match.
     pub samples: NameSamples,
     /// The services to which the rules belong, if this is the catalog of services.
-    pub services: ServiceTable,
+    pub services: Arc<ServiceTable>,
 }
 
 /// A rule set whose rules are still being added.
 pub(crate) struct RuleSetBuilder {
     set: RuleSet,
-    entries: Vec<SetEntry>,
+    entries: EntrySetBuilder,
+    patterns: PatternSet,
+    cancelled: Vec<RuleId>,
     /// Whether a pattern may match nearly every name.
     may_be_broad: bool,
     /// The common public suffix that the last such rule has matched.
@@ -66,14 +71,8 @@ pub struct RuleMatch {
     pub types: TypeMatch,
 }
 
-/// The resources that rules use.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct RuleSetSize {
-    /// The memory for names, networks and the text of patterns.
-    pub bytes: usize,
-    /// The number of patterns and regular expressions.
-    pub patterns: usize,
-}
+/// The memory for a rule with `$badfilter`, whose array is copied.
+const CANCELLED_BYTES: usize = 2 * size_of::<RuleId>();
 
 impl RuleSet {
     /// Returns the number of rules. Duplicates of names and networks count once.
@@ -86,13 +85,17 @@ impl RuleSet {
         self.len() == 0
     }
 
-    /// Returns the resources that the rules use.
-    pub fn size(&self) -> RuleSetSize {
-        let entries = self.entries.len() + self.cancelled.len();
-        RuleSetSize {
-            bytes: entries * BYTES_PER_ENTRY + self.patterns.bytes(),
-            patterns: self.patterns.len(),
-        }
+    /// Returns the number of patterns and regular expressions.
+    pub fn pattern_count(&self) -> usize {
+        self.patterns.len()
+    }
+
+    /// Returns the same rules with less memory of their previous version, or `None` if they have none left.
+    pub(crate) fn compact_step(&self) -> Option<Self> {
+        Some(Self {
+            entries: self.entries.compact_shard()?,
+            ..self.clone()
+        })
     }
 
     /// Calls `visit` for each rule that matches a name.
@@ -108,7 +111,8 @@ impl RuleSet {
             if lengths.is_none_or(|bits| bits >> (suffix.len() % 64) & 1 == 0) {
                 continue;
             }
-            for entry in self.entries.find(name.suffix_fingerprint(index, suffix)) {
+            let fingerprint = name.suffix_fingerprint(index, suffix);
+            self.entries.find(fingerprint, |entry| {
                 let includes_subdomains = match entry.scope() {
                     NameScope::Bare => match_subdomains,
                     NameScope::Exact => false,
@@ -117,7 +121,7 @@ impl RuleSet {
                 if index == 0 || includes_subdomains {
                     visit(entry.into());
                 }
-            }
+            });
         }
         if self.patterns.len() > 0 {
             self.patterns.find(name, visit);
@@ -132,9 +136,8 @@ impl RuleSet {
             IpAddr::V6(_) => &self.v6_prefix_lengths,
         };
         for network in lengths.iter().flat_map(|&it| IpNet::new(address, it)) {
-            self.entries
-                .find(network_fingerprint(network.trunc()))
-                .for_each(|entry| visit(entry.into()));
+            let fingerprint = network_fingerprint(network.trunc());
+            self.entries.find(fingerprint, |entry| visit(entry.into()));
         }
     }
 
@@ -164,10 +167,13 @@ impl fmt::Debug for RuleSet {
 }
 
 impl RuleSetBuilder {
-    pub(crate) fn new(may_be_broad: bool) -> Self {
+    /// Starts an empty set that shares the memory of its names and networks with `previous`.
+    pub(crate) fn new(previous: &RuleSet, may_be_broad: bool) -> Self {
         Self {
             set: RuleSet::default(),
-            entries: Vec::new(),
+            entries: EntrySetBuilder::new(&previous.entries),
+            patterns: PatternSet::default(),
+            cancelled: Vec::new(),
             may_be_broad,
             matched_suffix: None,
         }
@@ -191,7 +197,7 @@ impl RuleSetBuilder {
             conditions: rule.conditions,
         };
         match rule.target {
-            _ if rule.is_badfilter => set.cancelled.push(id),
+            _ if rule.is_badfilter => self.cancelled.push(id),
             RuleTarget::Name(name, _) => {
                 check_suffix(of_name_or_glob);
                 set.samples.add(&name);
@@ -199,7 +205,7 @@ impl RuleSetBuilder {
                 if let Some(bits) = set.name_lengths.get_mut(length / 64) {
                     *bits |= 1 << (length % 64);
                 }
-                self.entries.push(SetEntry(id.0));
+                self.entries.add(SetEntry(id.0));
             }
             RuleTarget::Network(network) => {
                 let lengths = match network {
@@ -209,7 +215,7 @@ impl RuleSetBuilder {
                 if !lengths.contains(&network.prefix_len()) {
                     lengths.push(network.prefix_len());
                 }
-                self.entries.push(SetEntry(id.0));
+                self.entries.add(SetEntry(id.0));
             }
             RuleTarget::Glob(glob) if glob.is_broad() && !may_be_broad => {
                 return Err(SkipReason::TooBroad);
@@ -218,7 +224,7 @@ impl RuleSetBuilder {
                 if !glob.is_broad() {
                     check_suffix(of_name_or_glob);
                 }
-                set.patterns.add_glob(glob, effect);
+                self.patterns.add_glob(glob, effect);
             }
             RuleTarget::Regex(text) => {
                 let regex = compile_one(&text).ok_or(SkipReason::Regex)?;
@@ -229,25 +235,31 @@ impl RuleSetBuilder {
                 if !is_broad {
                     check_suffix(matched_suffix(|name| regex.is_match(name)));
                 }
-                set.patterns.add_regex(text, effect);
+                self.patterns.add_regex(text, effect);
             }
         }
         Ok(())
     }
 
-    /// Returns the resources that the rules use so far.
-    pub(crate) fn size(&self) -> RuleSetSize {
-        let mut size = self.set.size();
-        size.bytes += self.entries.len() * BYTES_PER_ENTRY;
-        size
+    /// Estimates the most memory that the rules so far take beside the previous version.
+    pub(crate) fn bytes(&self) -> usize {
+        self.entries.bytes() + self.cancelled.len() * CANCELLED_BYTES + self.patterns.bytes()
+    }
+
+    pub(crate) fn pattern_count(&self) -> usize {
+        self.patterns.len()
     }
 
     /// Completes the set. Fails if its regular expressions are too large together.
     pub(crate) fn finish(mut self) -> Result<RuleSet, regex::Error> {
-        self.set.patterns.finish()?;
-        self.set.cancelled.sort_unstable();
-        self.set.entries = EntrySet::new(self.entries);
-        Ok(self.set)
+        self.patterns.finish()?;
+        self.cancelled.sort_unstable();
+        Ok(RuleSet {
+            entries: self.entries.finish(),
+            patterns: Arc::new(self.patterns),
+            cancelled: self.cancelled.into(),
+            ..self.set
+        })
     }
 }
 

@@ -7,9 +7,9 @@ use portolan_household::service::ServiceId;
 use serde::Deserialize;
 
 use crate::lines::{MAX_LINE_BYTES, decoded};
-use crate::load::{ListLoadError, ParsedList};
+use crate::load::{ListLoadError, LoadMeter, ParsedList};
 use crate::rule::{ListAuthor, ListRule, RuleTarget, parse_line};
-use crate::rule_set::{NameSamples, RuleId, RuleSetBuilder, RuleSetSize};
+use crate::rule_set::{NameSamples, RuleId, RuleSetBuilder};
 
 /// The services of a catalog, and the rules that belong to each.
 #[derive(Debug, Default)]
@@ -51,6 +51,9 @@ struct CatalogFileEntry {
 /// The size limit of a catalog after decompression, which is read as a whole.
 const MAX_CATALOG_MIB: u64 = 4;
 
+/// The memory for a string of the file and for its rule's owner, without the text.
+const STRING_BYTES: usize = 64;
+
 const MAX_SERVICES: usize = 2_000;
 
 /// The number of characters of a name that are kept.
@@ -82,14 +85,14 @@ impl ServiceTable {
     }
 }
 
-/// Reads a catalog that may use the resources in `allowance`. A service without a valid ID or without
+/// Reads a catalog within the limits of `meter`. A service without a valid ID or without
 /// any rule that applies is left out. Blocks.
 pub(crate) fn parse_catalog(
     source: impl Read,
-    allowance: RuleSetSize,
+    mut meter: LoadMeter<'_>,
 ) -> Result<ParsedList, ListLoadError> {
-    let entries = read_entries(source)?;
-    let mut builder = RuleSetBuilder::new(false);
+    let entries = read_entries(source, &mut meter)?;
+    let mut builder = RuleSetBuilder::new(&meter.allowance.previous, false);
     let mut table = ServiceTable::default();
     let mut skipped_lines = 0;
     for (id, entry) in entries {
@@ -114,7 +117,7 @@ pub(crate) fn parse_catalog(
                 }
                 Err(_) => skipped_lines += 1,
             }
-            builder.size().check(allowance)?;
+            meter.charge(&builder)?;
         }
         if rules > 0 {
             let name = entry.name.as_deref().unwrap_or(&entry.id);
@@ -134,7 +137,7 @@ pub(crate) fn parse_catalog(
     let mut rules = builder
         .finish()
         .map_err(|_| ListLoadError::ComplexRegexes)?;
-    rules.services = table;
+    rules.services = table.into();
     Ok(ParsedList {
         rules,
         skipped_lines,
@@ -146,7 +149,10 @@ pub(crate) fn parse_catalog(
 }
 
 /// Returns the entries that have a valid ID, ordered by it. Of two with the same ID, the first counts.
-fn read_entries(source: impl Read) -> Result<Vec<(ServiceId, CatalogFileEntry)>, ListLoadError> {
+fn read_entries(
+    source: impl Read,
+    meter: &mut LoadMeter<'_>,
+) -> Result<Vec<(ServiceId, CatalogFileEntry)>, ListLoadError> {
     let mut source = decoded(source)?.take((MAX_CATALOG_MIB << 20) + 1);
     let mut text = Vec::new();
     source.read_to_end(&mut text)?;
@@ -155,6 +161,8 @@ fn read_entries(source: impl Read) -> Result<Vec<(ServiceId, CatalogFileEntry)>,
             "it is larger than {MAX_CATALOG_MIB} MiB"
         )));
     }
+    let string_count = memchr::memchr_iter(b'"', &text).count() / 2;
+    (meter.spend)(2 * text.len() + string_count * STRING_BYTES)?;
     let file: CatalogFile = serde_json::from_slice(&text).map_err(|error| {
         let cause = if error.is_eof() {
             "it is empty or cut off".to_owned()
@@ -204,16 +212,14 @@ mod tests {
     use portolan_proto::{Name, Rtype};
 
     use super::*;
-    use crate::load::MAX_PATTERNS;
+    use crate::load::{ListAllowance, ListFormat};
     use crate::subject::CheckedName;
 
     fn parse(text: &str) -> Result<ParsedList, ListLoadError> {
-        parse_catalog(
-            text.as_bytes(),
-            RuleSetSize {
-                bytes: 1 << 20,
-                patterns: MAX_PATTERNS,
-            },
+        ListFormat::Services.parse(
+            &mut text.as_bytes(),
+            ListAllowance::default(),
+            ListAuthor::Publisher,
         )
     }
 

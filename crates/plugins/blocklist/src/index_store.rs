@@ -265,7 +265,8 @@ impl IndexStore {
         index.catalog = catalog.map(|location| run(location, ListFormat::Services));
         if let (Some(new), Some(old)) = (&index.catalog, &previous.catalog) {
             // A catalog from another place must not unblock every service until it has loaded.
-            let former = old.list.rules.load_full();
+            // Each list has its own copy, because it waits for the readers of the rules that it replaces.
+            let former = Arc::new(Arc::unwrap_or_clone(old.list.rules.load_full()));
             new.list
                 .rules
                 .rcu(|own| Arc::clone(if own.is_empty() { &former } else { own }));

@@ -34,7 +34,6 @@ impl Plugin for BlocklistPlugin {
             settings: services.settings.clone(),
             member_requests: services.member_requests.clone(),
             clients: services.clients.clone(),
-            memory_limit: services.memory_limit,
             tasks: services.tasks.clone(),
         };
         Ok(Self {

@@ -246,6 +246,9 @@ fn remedy(location: &ListLocation, error: &ListLoadError) -> &'static str {
             "Use lists that are made for DNS servers rather than browsers, or remove some \
              patterns."
         }
-        ListLoadError::OutOfMemory => "Use fewer or smaller lists, or raise the memory limit.",
+        ListLoadError::OutOfMemory(_) => {
+            "The list is tried again. If this lasts, use fewer or smaller lists, or raise the \
+             memory limit."
+        }
     }
 }

@@ -23,7 +23,7 @@ use prometheus::Registry;
 use tokio::time::timeout;
 
 pub use self::plan::BlocklistPlan;
-use crate::budget::ListBudget;
+use crate::budget::PatternBudget;
 use crate::explanation::{BlockExplainQuery, BlockExplanation, explain};
 use crate::index_store::IndexStore;
 use crate::list_pool::ListPool;
@@ -48,8 +48,6 @@ pub struct BlocklistDependencies {
     pub member_requests: MemberRequests,
     /// The directory that identifies the clients of queries.
     pub clients: ClientDirectory,
-    /// The memory that the process may use, in bytes.
-    pub memory_limit: u64,
     /// The tasks of the lists.
     pub tasks: Tasks,
 }
@@ -74,7 +72,7 @@ impl BlocklistService {
         registry: &Registry,
     ) -> prometheus::Result<Self> {
         let context = ListUpdateContext {
-            budget: ListBudget::new(dependencies.memory_limit),
+            budget: PatternBudget::new(),
             reads: ListReadQueue::default(),
             download_turn: Arc::default(),
             state_directory: dependencies.state_directory,

@@ -3,20 +3,17 @@
 use std::sync::Arc;
 
 use portolan_filtering::list::{RunningList, SharedList};
-use portolan_filtering::load::{ListFormat, MAX_PATTERNS};
+use portolan_filtering::load::{ListAllowance, ListFormat};
 use portolan_filtering::metrics::BlocklistMetrics;
 use portolan_filtering::rule::ListAuthor;
-use portolan_filtering::rule_set::{RuleSet, RuleSetSize};
+use portolan_filtering::rule_set::RuleSet;
 use portolan_household::ListLocation;
 use prometheus::Registry;
 use tokio_util::sync::CancellationToken;
 
 /// Parses the text of a downloaded list.
 pub(crate) fn rule_set(format: ListFormat, text: &str) -> RuleSet {
-    let allowance = RuleSetSize {
-        bytes: 1 << 20,
-        patterns: MAX_PATTERNS,
-    };
+    let allowance = ListAllowance::default();
     format
         .parse(&mut text.as_bytes(), allowance, ListAuthor::Publisher)
         .unwrap()

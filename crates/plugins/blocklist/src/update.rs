@@ -7,12 +7,13 @@ pub(crate) mod refusal;
 mod url;
 
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, Weak};
 use std::time::{Duration, SystemTime};
 
 use portolan_filtering::list::{ListText, SharedList};
-use portolan_filtering::load::{ListLoadError, ParsedList};
+use portolan_filtering::load::{ListAllowance, ListLoadError, ParsedList};
+use portolan_filtering::rule_set::RuleSet;
 use portolan_household::ListLocation;
 use portolan_metrics::gauge_value;
 use portolan_problems::{Problem, ProblemReporter};
@@ -20,15 +21,17 @@ use portolan_runtime::{Backoff, Tasks};
 use portolan_server::BlockedResponse;
 use portolan_state::{MemberRequests, StateDirectory};
 use tokio::sync::Mutex;
+use tokio::task::spawn_blocking;
+use tokio::time::sleep;
 
-use crate::budget::{ListBudget, ListBudgetShare};
+use crate::budget::{PatternBudget, PatternShare};
 use crate::problems::{self, LIST_MISSING, LIST_STALE};
 use crate::read_queue::ListReadQueue;
 
 /// The state that the update tasks of all lists share.
 #[derive(Clone, Debug)]
 pub(crate) struct ListUpdateContext {
-    pub(crate) budget: ListBudget,
+    pub(crate) budget: PatternBudget,
     pub(crate) reads: ListReadQueue,
     /// Held during a download that makes progress, so that only one list grows in memory at a time.
     pub(crate) download_turn: Arc<Mutex<()>>,
@@ -41,7 +44,9 @@ pub(crate) struct ListUpdateContext {
 struct ListUpdater {
     list: Arc<SharedList>,
     context: ListUpdateContext,
-    share: ListBudgetShare,
+    share: PatternShare,
+    /// The rules that were replaced last, until the list is compact. A request may still be reading them.
+    replaced: Option<Weak<RuleSet>>,
     problems: ProblemReporter,
     /// The problem about a rule for a whole suffix in the copy in use, if that is a block list.
     suffix_problem: Option<Problem>,
@@ -58,6 +63,9 @@ const MAX_RETRY_DELAY: Duration = Duration::from_hours(1);
 /// The limit for a list that did not arrive, so that its warning ends soon after an outage.
 const MAX_DOWNLOAD_RETRY_DELAY: Duration = Duration::from_mins(5);
 
+/// The time between two checks whether replaced rules are still being read.
+const READER_POLL_INTERVAL: Duration = Duration::from_millis(5);
+
 /// Loads a list and updates it until the future is dropped. `store` is the configured directory in
 /// which an earlier run may have left a copy.
 pub(crate) async fn keep_updated(
@@ -69,6 +77,7 @@ pub(crate) async fn keep_updated(
     let updater = ListUpdater {
         list,
         share: context.budget.share(),
+        replaced: None,
         context,
         problems: ProblemReporter::new(),
         suffix_problem: None,
@@ -88,7 +97,15 @@ impl ListUpdateContext {
 }
 
 impl ListUpdater {
-    /// Makes queries use a new version, whose size must already be in the list's share.
+    fn allowance(&self) -> ListAllowance {
+        ListAllowance {
+            previous: self.list.rules.load_full(),
+            patterns: self.share.allowance(),
+        }
+    }
+
+    /// Makes queries use a new version, whose patterns must already be in the list's share. The memory
+    /// of the previous one stays in use until [`Self::compact`].
     fn install(&mut self, parsed: ParsedList, text: Option<ListText>) {
         let plugin = BlockedResponse::PLUGIN;
         let list = self.list.location.to_string();
@@ -106,7 +123,7 @@ impl ListUpdater {
         self.problems
             .replace(problems::LIST_ADDRESSES_SKIPPED, problem);
         self.suffix_problem = problems::blocks_suffix(&self.list.location, &parsed);
-        self.list.publish(parsed.rules);
+        self.replaced = Some(self.list.publish(parsed.rules));
         let metrics = &self.list.metrics;
         metrics.rules.set(gauge_value(rules));
         metrics.skipped_lines.set(gauge_value(skipped));
@@ -117,6 +134,20 @@ impl ListUpdater {
             tracing::info!(plugin, list, line, text, reason, "skipped a line of a list");
         }
         tracing::info!(plugin, list, rules, skipped, "loaded a list");
+    }
+
+    /// Frees what is left of the previous version.
+    async fn compact(&mut self) {
+        while let Some(replaced) = self.replaced.take() {
+            // A reader of replaced rules would keep each part in the memory beside its copy.
+            while replaced.strong_count() > 0 {
+                sleep(READER_POLL_INTERVAL).await;
+            }
+            let list = Arc::clone(&self.list);
+            self.replaced = spawn_blocking(move || list.compact_step())
+                .await
+                .unwrap_or_default();
+        }
     }
 
     /// Raises or clears the problem about a rule for a whole suffix. A stored copy is read before the use of its list is known.

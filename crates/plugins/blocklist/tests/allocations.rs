@@ -156,7 +156,6 @@ async fn start(
         settings,
         state_directory,
         clients: ClientDirectory::default(),
-        memory_limit: u64::MAX,
         tasks,
     };
     let service = BlocklistService::new(dependencies, &registry).expect("the registry is new");

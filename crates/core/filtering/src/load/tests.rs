@@ -10,13 +10,29 @@ use crate::rule::TypeMatch;
 use crate::rule_set::RuleMatch;
 use crate::subject::CheckedName;
 
-const ALLOWANCE: RuleSetSize = RuleSetSize {
-    bytes: 1 << 20,
-    patterns: MAX_PATTERNS,
-};
-
 fn parse(text: impl AsRef<[u8]>) -> Result<ParsedList, ListLoadError> {
-    parse_list(text.as_ref(), ALLOWANCE)
+    parse_list(text.as_ref())
+}
+
+/// Parses the version that follows `previous`, while `free_bytes` of memory are left.
+fn parse_within(
+    text: &str,
+    previous: &RuleSet,
+    mut free_bytes: usize,
+) -> Result<ParsedList, ListLoadError> {
+    let allowance = ListAllowance {
+        previous: Arc::new(previous.clone()),
+        ..ListAllowance::default()
+    };
+    let mut spend = |bytes| {
+        free_bytes = free_bytes.checked_sub(bytes).ok_or(NotEnoughMemory {
+            free_mib: 0,
+            limit_mib: 128,
+        })?;
+        Ok(())
+    };
+    let meter = LoadMeter::new(allowance, &mut spend);
+    super::parse(text.as_bytes(), meter, ListAuthor::Publisher)
 }
 
 /// Returns the rules that match a name or an address.
@@ -113,7 +129,7 @@ fn each_form_matches_its_names() {
 #[test]
 fn a_private_address_in_a_local_file_belongs_to_a_host() {
     let text = "0.0.0.1 a.test\n192.168.1.20 nas.test\n";
-    let list = parse_own_list(text.as_bytes(), ALLOWANCE).unwrap();
+    let list = parse_own_list(text.as_bytes()).unwrap();
     let skipped: Vec<_> = list
         .examples
         .iter()
@@ -170,7 +186,7 @@ fn each_unusable_line_is_skipped_for_its_reason() {
 #[test]
 fn a_local_file_may_block_everything() {
     for line in ["||*.*", "||*^", "||*", "*", "/.*/"] {
-        let list = parse_own_list(line.as_bytes(), ALLOWANCE).unwrap();
+        let list = parse_own_list(line.as_bytes()).unwrap();
         assert_eq!(matches(&list, "a.test").len(), 1, "{line}");
     }
 }
@@ -254,9 +270,32 @@ fn a_list_beyond_a_limit_is_refused() {
     assert!(matches!(error, ListLoadError::ComplexRegexes), "{error}");
 
     let names = lines(1_000, |it| format!("{it}.test\n"));
-    let within = |bytes| parse_list(names.as_bytes(), RuleSetSize { bytes, patterns: 0 });
-    assert_eq!(within(9_000).unwrap().rules.len(), 1_000);
-    assert!(matches!(within(8_999), Err(ListLoadError::OutOfMemory)));
+    let within = |bytes| parse_within(&names, &RuleSet::default(), bytes);
+    assert_eq!(within(10_000).unwrap().rules.len(), 1_000);
+    assert!(matches!(within(9_999), Err(ListLoadError::OutOfMemory(_))));
+}
+
+#[test]
+fn a_new_version_needs_memory_mostly_for_its_new_names() {
+    let names = |first: usize| {
+        let lines: Vec<_> = (first..first + 1_000)
+            .map(|number| format!("{number}.test"))
+            .collect();
+        lines.join("\n")
+    };
+    let first = parse(names(0)).unwrap();
+    let second = parse_within(&names(100), &first.rules, 2_000).unwrap();
+    assert_eq!(second.rules.len(), 1_000);
+    for (name, counts) in [
+        ("99.test", [1, 0]),
+        ("100.test", [1, 1]),
+        ("1099.test", [0, 1]),
+    ] {
+        let found = [&first, &second].map(|list| matches(list, name).len());
+        assert_eq!(found, counts, "{name}");
+    }
+    let error = parse_within(&names(101), &first.rules, 2_000).unwrap_err();
+    assert!(matches!(error, ListLoadError::OutOfMemory(_)), "{error}");
 }
 
 #[test]
@@ -273,8 +312,8 @@ fn long_patterns_count_against_the_memory_limit() {
     let many_domains = format!("||test^$denyallow={}a\n", "a|".repeat(2_000));
     for line in [many_parts, many_domains] {
         assert_eq!(parse(&line).unwrap().rules.len(), 1);
-        let error = parse(line.repeat(100)).unwrap_err();
-        assert!(matches!(error, ListLoadError::OutOfMemory), "{error}");
+        let error = parse_within(&line.repeat(100), &RuleSet::default(), 1 << 20).unwrap_err();
+        assert!(matches!(error, ListLoadError::OutOfMemory(_)), "{error}");
     }
 }
 
@@ -298,14 +337,11 @@ fn rules_for_a_whole_common_suffix_are_recognized_in_every_spelling() {
         ("||com^$dnstype=AAAA", None),
         (r"/^[a-z]{12}\.com$/", None),
     ] {
-        let list = parse_list(line.as_bytes(), ALLOWANCE).unwrap();
+        let list = parse(line).unwrap();
         assert_eq!(list.suffix_rule.map(|(_, suffix)| suffix), suffix, "{line}");
     }
 }
 
-fn parse_own_list(
-    mut source: impl Read,
-    allowance: RuleSetSize,
-) -> Result<ParsedList, ListLoadError> {
-    ListFormat::Rules.parse(&mut source, allowance, ListAuthor::User)
+fn parse_own_list(mut source: impl Read) -> Result<ParsedList, ListLoadError> {
+    ListFormat::Rules.parse(&mut source, ListAllowance::default(), ListAuthor::User)
 }

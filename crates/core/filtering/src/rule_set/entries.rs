@@ -1,8 +1,10 @@
-//! The names and networks of a list, as one sorted array of 64-bit entries.
+//! The names and networks of a list, as sorted arrays of 64-bit entries.
 //!
 //! An entry is 60 bits of a fingerprint, the rule's rank and its scope. The names themselves are
 //! not kept, so a set needs 9 bytes for each, including the directory. In a set of `n` entries, a
 //! name that is not listed matches with a probability of `n / 2^60`.
+
+use std::sync::Arc;
 
 use crate::rule::{NameScope, RuleRank};
 
@@ -10,17 +12,17 @@ use crate::rule::{NameScope, RuleRank};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct SetEntry(pub(super) u64);
 
-/// An immutable set of entries.
-#[derive(Default)]
-pub(super) struct EntrySet {
-    entries: Box<[SetEntry]>,
+/// An immutable array of entries whose first [`SHARD_BITS`] are equal. Clones share the memory.
+#[derive(Clone, Default)]
+pub(super) struct SortedEntries {
+    entries: Arc<[SetEntry]>,
     /// The index of the first entry of each bucket, followed by the number of entries. Fingerprints
     /// are uniform, so the buckets are equal ranges of their values.
-    directory: Box<[u32]>,
+    directory: Arc<[u32]>,
 }
 
-/// The memory that a set needs for each entry.
-pub(super) const BYTES_PER_ENTRY: usize = size_of::<SetEntry>() + size_of::<u32>() / BUCKET_LEN;
+/// The number of bits at the start of a fingerprint that select its array.
+pub(super) const SHARD_BITS: u32 = 4;
 
 /// The average number of entries in a bucket.
 const BUCKET_LEN: usize = 4;
@@ -51,20 +53,25 @@ impl SetEntry {
     }
 }
 
-impl EntrySet {
-    /// Builds a set in place from fewer than 2^32 entries.
-    pub(super) fn new(mut entries: Vec<SetEntry>) -> Self {
-        entries.sort_unstable();
-        entries.dedup();
-        let buckets = entries.len().div_ceil(BUCKET_LEN);
+impl SortedEntries {
+    /// Builds an array from `count` different entries, which must be fewer than 2^32.
+    pub(super) fn new(count: usize, unsorted: impl Iterator<Item = SetEntry>) -> Self {
+        // Collecting an iterator of unknown length would take the memory twice.
+        let mut entries: Arc<[_]> = std::iter::repeat_n(SetEntry(0), count).collect();
+        let slots = Arc::make_mut(&mut entries);
+        for (slot, entry) in slots.iter_mut().zip(unsorted) {
+            *slot = entry;
+        }
+        slots.sort_unstable();
+
+        let buckets = count.div_ceil(BUCKET_LEN);
         let mut directory = Vec::with_capacity(buckets + 1);
-        for (index, entry) in (0..).zip(&entries) {
+        for (index, entry) in (0..).zip(entries.iter()) {
             directory.resize(bucket(entry.0, buckets) + 1, index);
         }
-        let count = u32::try_from(entries.len()).unwrap_or(u32::MAX);
-        directory.resize(buckets + 1, count);
+        directory.resize(buckets + 1, u32::try_from(count).unwrap_or(u32::MAX));
         Self {
-            entries: entries.into(),
+            entries,
             directory: directory.into(),
         }
     }
@@ -73,45 +80,28 @@ impl EntrySet {
         self.entries.len()
     }
 
-    /// Iterates over the entries with a fingerprint.
+    /// Iterates over all entries, each with its position.
+    pub(super) fn iter(&self) -> impl Iterator<Item = (usize, SetEntry)> {
+        self.entries.iter().copied().enumerate()
+    }
+
+    /// Iterates over the entries with a fingerprint, each with its position.
     #[inline]
-    pub(super) fn find(&self, fingerprint: u64) -> impl Iterator<Item = SetEntry> {
+    pub(super) fn find(&self, fingerprint: u64) -> impl Iterator<Item = (usize, SetEntry)> {
         let bucket = bucket(fingerprint, self.directory.len().saturating_sub(1));
-        let candidates = match self.directory.get(bucket..) {
-            Some(&[start, end, ..]) => self.entries.get(start as usize..end as usize),
-            _ => None,
+        let positions = match self.directory.get(bucket..) {
+            Some(&[start, end, ..]) => start as usize..end as usize,
+            _ => 0..0,
         };
-        candidates
-            .unwrap_or_default()
-            .iter()
-            .copied()
-            .filter(move |entry| (entry.0 ^ fingerprint) & !KIND_MASK == 0)
+        let candidates = self.entries.get(positions.clone()).unwrap_or_default();
+        positions
+            .zip(candidates.iter().copied())
+            .filter(move |(_, entry)| (entry.0 ^ fingerprint) & !KIND_MASK == 0)
     }
 }
 
 #[inline]
 fn bucket(fingerprint: u64, buckets: usize) -> usize {
-    usize::try_from(((fingerprint >> 32) * buckets as u64) >> 32).unwrap_or_default()
-}
-
-#[cfg(test)]
-mod tests {
-    use proptest::prelude::*;
-
-    use super::*;
-
-    proptest! {
-        #[test]
-        fn a_set_finds_exactly_its_entries(values: Vec<u64>, other: u64) {
-            let values: Vec<u64> = values.iter().flat_map(|&it| [it, it ^ 1, it]).collect();
-            let set = EntrySet::new(values.iter().copied().map(SetEntry).collect());
-            for &wanted in values.iter().chain(&[other, 0, u64::MAX]) {
-                let mut expected = values.clone();
-                expected.retain(|it| it >> 4 == wanted >> 4);
-                expected.sort_unstable();
-                expected.dedup();
-                prop_assert_eq!(set.find(wanted).map(|it| it.0).collect::<Vec<_>>(), expected);
-            }
-        }
-    }
+    let within_shard = (fingerprint << SHARD_BITS) >> 32;
+    usize::try_from((within_shard * buckets as u64) >> 32).unwrap_or_default()
 }

@@ -3,7 +3,7 @@
 use portolan_proto::Name;
 
 /// Names in wire format, each after its length.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct NameSamples {
     octets: Vec<u8>,
     /// Whether there were more names than fit.

@@ -27,7 +27,7 @@ use tokio::sync::{Mutex, MutexGuard, mpsc};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
-use crate::budget::ListBudgetShare;
+use super::ListUpdater;
 use crate::store::{CopyWriter, HttpValidators};
 
 /// One attempt to download a list.
@@ -39,7 +39,7 @@ pub(super) struct ListDownload<'a> {
     pub(super) validators: HttpValidators,
     /// The file for the copy, or `None` to keep it in memory.
     pub(super) store: Option<&'a Path>,
-    pub(super) share: &'a ListBudgetShare,
+    pub(super) updater: &'a ListUpdater,
     pub(super) tasks: &'a Tasks,
     /// The bytes that have arrived in the current [`PROGRESS_INTERVAL`].
     pub(super) received: AtomicUsize,
@@ -207,7 +207,7 @@ impl ListDownload<'_> {
             || response.headers().contains_key(TRANSFER_ENCODING);
         let (sender, pieces) = mpsc::channel(MAX_QUEUED_PIECES);
         let store = self.store.map(PathBuf::from);
-        let allowance = self.share.allowance();
+        let allowance = self.updater.allowance();
         let format = self.format;
         let parser = spawn_blocking(move || {
             let mut body = BodyReader {

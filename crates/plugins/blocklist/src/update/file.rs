@@ -4,14 +4,14 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use portolan_file_watch::problems::{STALE_MOUNT, stale_mount};
-use portolan_file_watch::{FileStamp, FileWriteWatch, is_stale_mount};
+use portolan_file_watch::{FileStamp, FileWriteWatch, MemoryRetry, is_stale_mount};
 use portolan_filtering::list::ListText;
 use portolan_filtering::load::{ListLoadError, ParsedList};
 use portolan_filtering::rule::ListAuthor;
-use portolan_runtime::clock::wall_time;
+use portolan_runtime::clock::{now, wall_time};
 use portolan_server::BlockedResponse;
 use tokio::task::spawn_blocking;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 use super::ListUpdater;
 
@@ -26,18 +26,28 @@ pub(super) async fn follow(mut updater: ListUpdater, path: PathBuf) {
     let mut watch = FileWriteWatch::new(&path).await;
     let mut known = None;
     let mut retry_at = None;
+    let mut memory_retry = MemoryRetry::default();
     loop {
-        let is_due = retry_at.is_some_and(|time| time <= Instant::now());
+        let start = now();
+        let is_due = retry_at.is_some_and(|time| time <= start);
         let skipped_version = if is_due { None } else { known };
         let attempt = read_if_changed(&updater, &path, skipped_version);
         if let Some(Some((version, result))) = watch.unless_written(attempt).await {
-            known = Some(version);
-            retry_at = match result.and_then(|parsed| install(&mut updater, parsed, &path)) {
+            if known.replace(version) != Some(version) {
+                memory_retry = MemoryRetry::default();
+            }
+            let delay = match result.and_then(|parsed| install(&mut updater, parsed, &path)) {
                 Ok(()) => None,
-                Err(error) => Some(Instant::now() + updater.fail(&error)),
+                Err(error @ ListLoadError::OutOfMemory(_)) => {
+                    updater.report_failure(&error);
+                    Some(memory_retry.next_delay(now().saturating_duration_since(start)))
+                }
+                Err(error) => Some(updater.fail(&error)),
             };
+            retry_at = delay.map(|delay| now() + delay);
         }
         updater.list.local_read_done.cancel();
+        updater.compact().await;
         report_stale_mount(&updater, &path).await;
         tokio::select! {
             () = watch.changed() => {}
@@ -58,7 +68,7 @@ async fn read_if_changed(
         return None;
     }
     let file = path.to_owned();
-    let allowance = updater.share.allowance();
+    let allowance = updater.allowance();
     let format = updater.list.format;
     let read = move || {
         format.parse(
@@ -76,7 +86,7 @@ fn install(
     parsed: ParsedList,
     path: &Path,
 ) -> Result<(), ListLoadError> {
-    updater.share.resize(parsed.rules.size())?;
+    updater.share.resize(parsed.rules.pattern_count())?;
     updater.install(parsed, Some(ListText::File(path.to_owned())));
     updater.report_suffix_rule();
     updater.succeed(wall_time());

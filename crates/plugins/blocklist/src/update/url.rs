@@ -9,7 +9,6 @@ use std::time::Duration;
 use portolan_filtering::list::{DownloadSettings, ListText};
 use portolan_filtering::load::{ListFormat, ListLoadError, find_line};
 use portolan_filtering::rule::ListAuthor;
-use portolan_filtering::rule_set::RuleSetSize;
 use portolan_household::ListUrl;
 use portolan_household::catalog::mirrors;
 use portolan_runtime::Backoff;
@@ -35,6 +34,8 @@ struct UrlFollower {
     validators: HttpValidators,
     /// The file that holds the copy in use.
     stored_at: Option<PathBuf>,
+    /// The stored copy that did not fit into the memory, while the list has no other version.
+    refused_copy: Option<(PathBuf, ListLoadError)>,
     refusals: RefusalStore,
     /// The failure of the last attempt.
     failure: Option<FailedAttempt>,
@@ -55,8 +56,8 @@ struct FailedAttempt {
     error: ListLoadError,
     /// The validators of the version that was refused, if any.
     validators: HttpValidators,
-    /// The room that the other lists left for it.
-    allowance: RuleSetSize,
+    /// The number of patterns that the other lists left for it.
+    allowance: usize,
 }
 
 /// A new version with fewer than one in this many of the rules is taken for an error page.
@@ -82,11 +83,13 @@ pub(super) async fn follow(updater: ListUpdater, url: ListUrl, store: Option<Pat
         url,
         validators: HttpValidators::default(),
         stored_at: None,
+        refused_copy: None,
         failure: None,
         refusal_backoff: Backoff::new(MIN_RETRY_DELAY, MAX_REFRESH),
     };
     if let Some(directory) = store {
-        follower.load_stored_copy(&directory).await;
+        let path = follower.url.copy_in(&directory);
+        follower.load_stored_copy(path).await;
     }
     list.local_read_done.cancel();
     follower.refusals.load().await;
@@ -121,29 +124,37 @@ pub(super) async fn follow(updater: ListUpdater, url: ListUrl, store: Option<Pat
         retry_delay = Box::pin(follower.attempt(&current)).await;
         follower.updater.report_suffix_rule();
         attempted = Some(Instant::now());
+        follower.updater.compact().await;
     }
 }
 
 impl UrlFollower {
-    async fn load_stored_copy(&mut self, directory: &Path) {
-        let path = self.url.copy_in(directory);
+    async fn load_stored_copy(&mut self, path: PathBuf) {
         match self.read_stored_copy(path.clone()).await {
-            Ok(()) => self.stored_at = Some(path),
+            Ok(()) => {
+                self.stored_at = Some(path);
+                self.failure = None;
+            }
             Err(ListLoadError::Read(error)) if error.kind() == ErrorKind::NotFound => {}
-            Err(error) => tracing::warn!(
-                plugin = BlockedResponse::PLUGIN,
-                list = %self.updater.list.location,
-                file = %path.display(),
-                %error,
-                "ignoring the stored copy of a list"
-            ),
+            Err(error) => {
+                tracing::warn!(
+                    plugin = BlockedResponse::PLUGIN,
+                    list = %self.updater.list.location,
+                    file = %path.display(),
+                    %error,
+                    "ignoring the stored copy of a list"
+                );
+                if matches!(error, ListLoadError::OutOfMemory(_)) {
+                    self.refused_copy = Some((path, error));
+                }
+            }
         }
     }
 
     async fn read_stored_copy(&mut self, path: PathBuf) -> Result<(), ListLoadError> {
         let updater = &mut self.updater;
         let text = ListText::Stored(path.clone());
-        let allowance = updater.share.allowance();
+        let allowance = updater.allowance();
         let file = path.clone();
         let format = updater.list.format;
         let read = move || {
@@ -153,7 +164,7 @@ impl UrlFollower {
                 .map(|parsed| (parsed, copy))
         };
         let (parsed, copy) = updater.context.reads.run_for(&file, read).await?;
-        updater.share.resize(parsed.rules.size())?;
+        updater.share.resize(parsed.rules.pattern_count())?;
         updater.install(parsed, Some(text));
         // The clock may have been wrong when the copy was stored.
         updater.succeed(copy.checked.min(check_time()));
@@ -163,6 +174,13 @@ impl UrlFollower {
 
     /// Tries to update the list. After a failure, returns the delay before the next attempt.
     async fn attempt(&mut self, settings: &DownloadSettings) -> Option<Duration> {
+        // Blocking must not depend on the network because the memory was short at the start.
+        if let Some((path, _)) = self
+            .refused_copy
+            .take_if(|(_, error)| !error.still_lacks_memory())
+        {
+            self.load_stored_copy(path).await;
+        }
         let refused = self
             .failure
             .take()
@@ -170,6 +188,7 @@ impl UrlFollower {
         let Err(mut failure) = self.download(settings, refused).await else {
             self.refusals.set(Refusals::default()).await;
             self.refusal_backoff.reset();
+            self.refused_copy = None;
             self.updater.succeed(check_time());
             return None;
         };
@@ -204,9 +223,8 @@ impl UrlFollower {
                 .current
                 .shrunk_since
                 .is_some_and(is_shrink_recent),
-            ListLoadError::TooManyPatterns | ListLoadError::OutOfMemory => {
-                failure.allowance == self.updater.share.allowance()
-            }
+            ListLoadError::TooManyPatterns => failure.allowance == self.updater.share.allowance(),
+            ListLoadError::OutOfMemory(_) => failure.error.still_lacks_memory(),
             // The impact depends on the names that clients have used lately.
             _ => false,
         }
@@ -308,7 +326,7 @@ impl UrlFollower {
                 hosts: &settings.hosts,
                 validators: validators.clone(),
                 store,
-                share: &self.updater.share,
+                updater: &self.updater,
                 tasks: &context.tasks,
                 received: AtomicUsize::new(0),
             };
@@ -441,7 +459,7 @@ impl UrlFollower {
                 return Err(ListLoadError::Shrunk { before, now });
             }
         }
-        updater.share.resize(list.rules.size())?;
+        updater.share.resize(list.rules.pattern_count())?;
         let committed = spawn_blocking(|| copy.commit())
             .await
             .map_err(io::Error::from)
