@@ -1,6 +1,8 @@
 //! A real Docker Engine, controlled through the `docker` CLI.
 
+use std::io::Write as _;
 use std::os::unix::fs::symlink;
+use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -39,6 +41,13 @@ pub(crate) struct TestContainer {
 pub(super) struct TestImage {
     engine: DockerEngine,
     name: String,
+}
+
+/// The builders of an engine, with their versions in its API.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum ImageBuilder {
+    Classic = 1,
+    BuildKit = 2,
 }
 
 impl DockerEngine {
@@ -221,6 +230,16 @@ impl TestContainer {
         self.command(&["unpause"])
     }
 
+    /// Takes a snapshot with `docker commit`.
+    pub(super) fn commit(&self) -> anyhow::Result<TestImage> {
+        let image = TestImage {
+            engine: self.engine.clone(),
+            name: unique_name(),
+        };
+        self.engine.docker(&["commit", &self.name, &image.name])?;
+        Ok(image)
+    }
+
     /// Force-removes the container.
     pub(crate) fn remove(&self) -> anyhow::Result<()> {
         self.command(&["rm", "-f"])
@@ -264,6 +283,37 @@ impl Drop for TestContainer {
 impl TestImage {
     pub(super) fn name(&self) -> &str {
         &self.name
+    }
+
+    /// Builds an image from this one and one Dockerfile `instruction`.
+    pub(super) fn build(&self, builder: ImageBuilder, instruction: &str) -> anyhow::Result<Self> {
+        let image = Self {
+            engine: self.engine.clone(),
+            name: unique_name(),
+        };
+        let dockerfile = format!("FROM {}\n{instruction}\n", self.name);
+        let directory = TempDir::new()?;
+        let archive = directory.path().join("context.tar");
+        pack_image(&archive, |root| {
+            Ok(std::fs::write(root.join("Dockerfile"), dockerfile)?)
+        })?;
+        let context = std::fs::read(archive)?;
+
+        // For BuildKit, the command would need a plugin.
+        let mut socket = UnixStream::connect(self.engine.host.trim_start_matches("unix://"))?;
+        let version = builder as u8;
+        write!(
+            socket,
+            "POST /build?version={version}&networkmode=none&t={} HTTP/1.0\r\nContent-Length: {}\r\n\r\n",
+            image.name,
+            context.len()
+        )?;
+        socket.write_all(&context)?;
+        let output = std::io::read_to_string(socket)?;
+        self.engine
+            .docker(&["image", "inspect", &image.name])
+            .context(output)?;
+        Ok(image)
     }
 
     /// Creates a container of this image with the given `docker create` options.

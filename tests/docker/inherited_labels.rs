@@ -4,7 +4,7 @@ use anyhow::ensure;
 use hickory_proto::op::ResponseCode;
 use portolan_testkit::wait::eventually;
 
-use super::engine::{DockerEngine, names_label, test_label};
+use super::engine::{DockerEngine, ImageBuilder, names_label, test_label};
 use super::mirror::command;
 use super::server::{HOST_IP, start_server};
 use crate::server::TestServer;
@@ -157,6 +157,44 @@ fn the_labels_of_a_container_count_if_its_image_is_gone() -> anyhow::Result<()> 
     drop(image);
     let server = serve(&engine, "linger until-removed")?;
     server.await_host("app.lan")
+}
+
+#[test]
+#[ignore = "needs docker, busybox"]
+fn a_snapshot_keeps_the_users_labels_and_gains_none_of_its_image() -> anyhow::Result<()> {
+    let engine = DockerEngine::connect()?;
+    let image = engine.image_with(&[TARGET, "ENV VIRTUAL_HOST=bank.example.com"])?;
+    let own = format!("--label={}=wiki.example.org", names_label());
+    let snapshot = image.create(&[&own])?.commit()?;
+    let _wiki = snapshot.run(&[&own])?;
+    let server = serve(&engine, "names_of nginx-proxy")?;
+    server.await_host("wiki.example.org")?;
+    server.await_rcode("bank.example.com", ResponseCode::NXDomain)
+}
+
+#[test]
+#[ignore = "needs docker, busybox"]
+fn the_labels_of_an_image_stay_ignored_in_one_that_is_built_from_it() -> anyhow::Result<()> {
+    let engine = DockerEngine::connect()?;
+    let server = serve(&engine, "")?;
+    for (name, builder, instruction) in [
+        ("classic.lan", ImageBuilder::Classic, TARGET),
+        ("buildkit.lan", ImageBuilder::BuildKit, TARGET),
+        (
+            "trigger.lan",
+            ImageBuilder::Classic,
+            &format!("ONBUILD {TARGET}"),
+        ),
+    ] {
+        let base = engine.image_with(&[instruction])?;
+        let built = base.build(builder, "LABEL version=2")?;
+        let _app = built.run(&[&format!("--label={}={name}", names_label())])?;
+        server.await_host(name)?;
+        let explanation = explain(&server, name)?;
+        let ignored = "portolan.target is ignored";
+        ensure!(explanation.contains(ignored), "{explanation}");
+    }
+    Ok(())
 }
 
 /// Starts a server that names only the containers of this test.

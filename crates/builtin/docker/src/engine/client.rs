@@ -25,11 +25,12 @@ use tokio::time::timeout;
 use crate::engine::connection::EngineConnection;
 use crate::engine::endpoint::EngineEndpoint;
 use crate::engine::error::EngineError;
+use crate::engine::image::ImageDescription;
 use crate::engine::list_reader::ListReader;
 use crate::engine::swarm::SwarmJoin;
 use crate::engine::{events, image, inspection, lenient, list, relay};
 use crate::facts::event::ContainerEvent;
-use crate::facts::image::{ImageDefaults, ImageInspectResult};
+use crate::facts::image::{ImageDefaults, ImageId, ImageInspectResult};
 use crate::facts::network::LanNetworks;
 use crate::facts::{ContainerFacts, ContainerId, ContainerInspectResult, short_id, variables};
 
@@ -374,14 +375,31 @@ impl EngineClient {
         &self,
         id: &str,
     ) -> (ImageInspectResult, Option<EngineError>) {
-        let response = timeout(INSPECT_TIMEOUT, self.fetch_image(id)).await;
-        match response.unwrap_or(Err(EngineError::Timeout)) {
+        match self.foreign_defaults(id).await {
             Ok(defaults) => (ImageInspectResult::Found(defaults), None),
             Err(error) => (image::result_of_error(&error), Some(error)),
         }
     }
 
-    async fn fetch_image(&self, id: &str) -> Result<ImageDefaults, EngineError> {
+    async fn foreign_defaults(&self, id: &str) -> Result<ImageDefaults, EngineError> {
+        let image = self.describe_image(id.into()).await?;
+        image
+            .foreign_defaults(|parent| self.describe_image(parent))
+            .await
+    }
+
+    async fn describe_image(&self, id: ImageId) -> Result<ImageDescription, EngineError> {
+        let image = timeout(INSPECT_TIMEOUT, self.fetch_image(&id))
+            .await
+            .map_err(|_| EngineError::Timeout)??;
+        // Podman infers the parent from shared layers, so a pulled image may have one too.
+        if self.connection.is_podman() {
+            return Ok(image.without_parent());
+        }
+        Ok(image)
+    }
+
+    async fn fetch_image(&self, id: &str) -> Result<ImageDescription, EngineError> {
         let response = self.connection.get(&format!("/images/{id}/json")).await?;
         let body = read_body(response.into_body(), MAX_IMAGE_SIZE).await?;
         Ok(image::parse(&body)?)
@@ -453,6 +471,22 @@ mod tests {
             }
         });
         EngineClient::new(&EngineEndpoint::parse(&url, None).unwrap(), tasks).unwrap()
+    }
+
+    #[tokio::test]
+    async fn only_the_parents_that_docker_reports_are_believed() {
+        let image =
+            r#"{"Parent": "sha256:ab", "Metadata": {"LastTagTime": "2027-01-09T14:57:08Z"}}"#;
+        for (header, is_believed) in [
+            ("Server: Docker/28.2.2 (linux)", true),
+            ("Libpod-Api-Version: 5.8.2", false),
+        ] {
+            let tasks = Tasks::default();
+            let client = client_of(header, image, &tasks).await;
+            let described = client.describe_image("cd".into()).await.unwrap();
+            let reported = image::parse(image.as_bytes()).unwrap();
+            assert_eq!(described == reported, is_believed, "{header}");
+        }
     }
 
     #[tokio::test]
