@@ -39,6 +39,7 @@ mod privileges;
 mod project;
 mod proxy;
 mod published_ports;
+mod recreation;
 mod remote;
 mod requests;
 mod reserved_ports;

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use portolan_docker::directive::DockerSettings;
 use portolan_docker::{
     DockerConfig, DockerMetrics, EngineEndpoint, HostNames, NamePatternConfig, NameStore,
+    RecreatedContainers,
 };
 use portolan_host_network::{HostAddressConsumer, HostAddressReporter};
 use portolan_source::{SourceContext, StartedSource};
@@ -137,6 +138,7 @@ impl EngineStarter<'_> {
                 prober: Some(services.prober.clone()),
                 desired: context.desired.clone(),
                 desires_all_names: context.desires_all_names,
+                recreated: RecreatedContainers::awaiting_store(),
                 ..DockerConfig::new(context.layer(), name, endpoint, Vec::new())
             };
             engines.push(engine::start(config, self.metrics, context).await?);

@@ -15,6 +15,7 @@ use crate::engine::host::EngineHost;
 use crate::engine::mirror::MirrorNeeds;
 use crate::naming::labels::LabelParseOptions;
 use crate::naming::pattern::NamePatternConfig;
+use crate::recreated::RecreatedContainers;
 use crate::source::failing_check::FailingContainerCheck;
 
 /// The default interval at which the container list is fetched to correct for missed events.
@@ -66,6 +67,8 @@ pub struct DockerConfig {
     /// Whether all names are offered to `publish` for external DNS servers, even if no label
     /// requests that.
     pub desires_all_names: bool,
+    /// The containers that have labels of an earlier image.
+    pub recreated: RecreatedContainers,
 }
 
 /// The last known host of an engine. Clones share it.
@@ -103,6 +106,7 @@ impl DockerConfig {
             reconcile: DEFAULT_RECONCILE,
             desired: None,
             desires_all_names: false,
+            recreated: RecreatedContainers::default(),
         }
     }
 
@@ -116,6 +120,7 @@ impl DockerConfig {
             // The server has failed to start.
             std::future::pending::<()>().await;
         }
+        self.recreated.wait_until_restored().await;
     }
 
     /// Returns the host to which names point by default.

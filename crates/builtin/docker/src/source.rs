@@ -64,7 +64,7 @@ impl DockerHandle {
     /// [`LoadState::Complete`] is reached once the `published` callback of the first list's
     /// batch has run.
     pub fn spawn(
-        config: DockerConfig,
+        mut config: DockerConfig,
         previous: Option<EngineSnapshot>,
         batches: mpsc::Sender<RecordChangeBatch>,
         metrics: DockerMetrics,
@@ -73,6 +73,9 @@ impl DockerHandle {
         let (state, ready) = watch::channel(LoadState::Starting);
         let (is_connected, connected) = watch::channel(false);
         let (requests, received) = mpsc::channel(MAX_PENDING_REQUESTS);
+        if let Some(previous) = &previous {
+            config.recreated = previous.config.recreated.clone();
+        }
         let config = Arc::new(config);
         let sink = DockerRecordSink::new(&config, batches, metrics, state, is_connected);
         let watcher = EngineWatcher::new(Arc::clone(&config), sink, received, tasks.clone());

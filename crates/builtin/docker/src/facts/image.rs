@@ -1,9 +1,11 @@
 //! The labels and variables that are built into an image, which its containers inherit.
 
-use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::hash::Hasher as _;
 use std::sync::Arc;
 
-use super::{Labels, MAX_LABEL_LEN};
+use serde::{Deserialize, Serialize};
+
+use super::{ContainerNamingInputs, Labels, MAX_LABEL_LEN};
 
 /// The ID of an image, without the prefix `sha256:`.
 pub(crate) type ImageId = Arc<str>;
@@ -21,7 +23,7 @@ pub(crate) enum ContainerImage {
 
 /// The labels and variables of an image. Only their hashes are kept, so none has to be left out for
 /// its size, and no password is stored.
-#[derive(Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ImageDefaults {
     labels: Box<[u64]>,
     variables: Box<[u64]>,
@@ -89,13 +91,52 @@ impl ImageDefaults {
     pub(crate) fn has_variable(&self, name: &str, value: &str) -> bool {
         self.variables.binary_search(&hash(name, value)).is_ok()
     }
+
+    /// Returns the number of labels and variables.
+    pub(crate) fn count(&self) -> usize {
+        self.labels.len() + self.variables.len()
+    }
+
+    /// Returns these labels and variables together with those of `other`.
+    pub(crate) fn union(&self, other: &Self) -> Self {
+        Self {
+            labels: sorted(self.labels.iter().chain(&other.labels).copied()),
+            variables: sorted(self.variables.iter().chain(&other.variables).copied()),
+        }
+    }
+
+    /// Returns those of the labels and variables that a container has.
+    pub(crate) fn inherited_by(&self, container: ContainerNamingInputs<'_>) -> Self {
+        let labels = container
+            .labels
+            .iter()
+            .filter(|(key, value)| self.has_label(key, value))
+            .map(|(key, value)| hash(key, value));
+        let variables = container
+            .details
+            .into_iter()
+            .flat_map(|details| details.variables.entries())
+            .filter(|(name, value)| self.has_variable(name, value))
+            .map(|(name, value)| hash(name, value));
+        Self {
+            labels: sorted(labels),
+            variables: sorted(variables),
+        }
+    }
 }
 
 /// Hashes a key with as much of its value as is kept of a container's label.
 fn hash(key: &str, value: &str) -> u64 {
     let (kept, _) = value.split_at(value.floor_char_boundary(MAX_LABEL_LEN));
-    let mut hasher = DefaultHasher::new();
-    (key, kept).hash(&mut hasher);
+    #[expect(
+        deprecated,
+        reason = "hashes are stored, and the algorithm of DefaultHasher may change"
+    )]
+    let mut hasher = std::hash::SipHasher::new();
+    hasher.write(key.as_bytes());
+    // No text contains this octet.
+    hasher.write(&[0xff]);
+    hasher.write(kept.as_bytes());
     hasher.finish()
 }
 

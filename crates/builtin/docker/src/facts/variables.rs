@@ -44,6 +44,16 @@ impl NginxProxyVariables {
         self.virtual_host.is_none() && self.multiports.is_none()
     }
 
+    /// Iterates over the names and values of the variables that are set.
+    pub(crate) fn entries(&self) -> impl Iterator<Item = (&'static str, &str)> {
+        [
+            (VIRTUAL_HOST, &self.virtual_host),
+            (MULTIPORTS, &self.multiports),
+        ]
+        .into_iter()
+        .filter_map(|(name, value)| Some((name, value.as_deref()?)))
+    }
+
     /// Removes the variables that have the same value in `image`, and returns their names.
     pub(crate) fn remove_inherited(&mut self, image: &ImageDefaults) -> Vec<&'static str> {
         let variables = [

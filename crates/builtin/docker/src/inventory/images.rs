@@ -1,11 +1,15 @@
 //! Keeps the cache of images in step with the verdicts, and takes in the inspections of images.
 
+use std::sync::Arc;
 use std::time::Instant;
 
 use super::ContainerInventory;
 use super::actions::ContainerInventoryActions;
 use crate::engine::mirror::MirrorUpdate;
-use crate::facts::image::{ImageId, ImageInspectResult, ImageUnavailable};
+use crate::facts::ContainerFacts;
+use crate::facts::image::{
+    ImageDefaults, ImageId, ImageInspectResult, ImageStatus, ImageUnavailable,
+};
 use crate::verdict::Verdict;
 use crate::verdict::origin::LabelOrigin;
 
@@ -40,6 +44,55 @@ impl ContainerInventory {
         }
     }
 
+    /// Returns what is known about the image of a container whose verdict was `last`. For a recreated
+    /// one, that includes what it has from earlier images.
+    pub(super) fn image_status(
+        &self,
+        facts: &ContainerFacts,
+        last: &Verdict,
+    ) -> Option<ImageStatus> {
+        let status = self.images.status(facts)?;
+        let recreated = &self.config.recreated;
+        let mut copied = recreated.copied_to(&facts.id);
+        if copied.is_none() && is_unseen(last) {
+            copied = recreated.waiting_for(&facts.name);
+        }
+        Some(match (status, copied) {
+            (ImageStatus::Known(image), Some(copied)) => {
+                ImageStatus::Known(Arc::new(image.union(&copied)))
+            }
+            (status, _) => status,
+        })
+    }
+
+    /// Notes the creation, the rename or the removal that lies between two verdicts.
+    pub(super) fn follow_recreation(&self, before: &Verdict, next: &Verdict) {
+        let recreated = &self.config.recreated;
+        let Some(facts) = next.container_facts() else {
+            if before.container_facts().is_some() {
+                recreated.note_removal(&before.id, &before.name);
+            }
+            return;
+        };
+        if is_unseen(before) {
+            recreated.note_creation(&next.id, &next.name);
+        } else if before.name != next.name {
+            recreated.note_rename(&before.name, &next.name, || self.inherited(facts, next));
+        }
+    }
+
+    /// Returns the labels and variables that a container is known to have from images.
+    fn inherited(&self, facts: &ContainerFacts, verdict: &Verdict) -> ImageDefaults {
+        match (self.image_status(facts, verdict), facts.naming_inputs()) {
+            (Some(ImageStatus::Known(image)), Some(inputs)) => image.inherited_by(inputs),
+            _ => self
+                .config
+                .recreated
+                .copied_to(&facts.id)
+                .unwrap_or_default(),
+        }
+    }
+
     /// Requests what the `next` verdict lacks about its image, and releases the image of the one `before`.
     pub(super) fn follow_image(
         &mut self,
@@ -68,4 +121,9 @@ impl ContainerInventory {
             self.images.remove_container(image, &verdict.id);
         }
     }
+}
+
+/// Returns whether the engine has yet to tell the name of a verdict's container.
+fn is_unseen(verdict: &Verdict) -> bool {
+    verdict.facts.is_none() || verdict.name.is_empty()
 }

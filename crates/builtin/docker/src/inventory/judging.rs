@@ -90,6 +90,7 @@ impl ContainerInventory {
         }
         self.reindex(&before, &next);
         self.unused_networks.note(&next, &self.config);
+        self.follow_recreation(&before, &next);
         self.follow_image(&before, &next, now, actions);
 
         let is_overdue = next.is_overdue;
@@ -122,7 +123,7 @@ impl ContainerInventory {
                 is_away: self.is_away,
                 responded_at: self.mirror.responded_at.get(&last.kind).copied(),
             },
-            image: facts.and_then(|facts| self.images.status(facts)),
+            image: facts.and_then(|facts| self.image_status(facts, last)),
             has_replacement: &|held| {
                 self.index
                     .expected

@@ -4,6 +4,8 @@
 //! them. The stored records of an engine are held until it lists its containers. All other names that
 //! were local lately, also those of other members, only shorten the TTL of forwarded answers.
 //!
+//! The file also has the [recreated](crate::recreated) containers, about which the engine knows nothing.
+//!
 //! The server works without the file, so a failure to read or write it raises no problem. Stored
 //! records are never offered to publishers.
 
@@ -90,6 +92,10 @@ impl NameStore {
     async fn restore(&self, tasks: &Tasks) {
         let deadline = Instant::now() + LIST_WAIT;
         let (mut stored, is_complete) = self.read().await.unwrap_or_default();
+        for engine in &self.engines {
+            let config = &engine.config;
+            config.recreated.restore(stored.recreated(&config.member));
+        }
         let [layer, _] = self.layers;
         let builder = self.builder.clone();
         let names = stored.names();
@@ -158,12 +164,18 @@ impl NameStore {
                 .map(|engine| engine.connected.clone())
                 .collect();
             absent.retain(|connected| !*connected.borrow());
+            let mut recreations: FuturesUnordered<_> = self
+                .engines
+                .iter()
+                .map(|engine| engine.config.recreated.next_change())
+                .collect();
             if self.save().await {
                 refilled_at = refilled_at.max(Instant::now()) + WRITE_INTERVAL;
             }
             let mut returns: FuturesUnordered<_> = absent.iter_mut().map(has_returned).collect();
             tokio::select! {
                 Some(true) = returns.next() => {}
+                Some(()) = recreations.next() => {}
                 // The log shows neither a new address of a name, nor a disk that has room again.
                 _ = timeout(WRITE_INTERVAL, changes.changed()) => {}
             }
@@ -180,7 +192,8 @@ impl NameStore {
             // A host that shuts down may lose its engine or its address first.
             let is_current = *engine.connected.borrow() && !host_ips.is_empty();
             if is_current && let Some(snapshot) = engine.snapshot().await {
-                let stored = StoredEngine::new(snapshot.rows(), &self.node, host_ips, time);
+                let stored = StoredEngine::new(snapshot.rows(), &self.node, host_ips, time)
+                    .with_recreated(config.recreated.all());
                 engines.push((config.member.to_string(), stored));
             }
         }

@@ -266,7 +266,116 @@ fn a_name_is_held_for_a_replacement_whose_image_is_awaited() {
     assert_eq!(world.served(), ["c1 own.example."]);
 }
 
+/// The labels of the container `app`. Its first image has brought the first one.
+const APP_LABELS: [(&str, &str); 2] =
+    [(NAME, "bank.example"), ("joyride.host.name", "own.example")];
+
+#[test]
+fn an_inherited_label_stays_ignored_through_each_recreation() {
+    let mut world = with_app();
+    for (old, new, image_id) in [("c1", "c2", "i2"), ("c2", "c3", "i3")] {
+        world.rename_to(old, "app-old");
+        world.run_app(new, image_id);
+        world.answer_image(image(&[(NAME, "shop.example")]));
+        world.event(event(old, ContainerEventAction::Destroy));
+        world.advance(600_000);
+        assert_eq!(world.served(), [format!("{new} own.example.")]);
+        assert_eq!(world.inventory.verdicts[new].origin.ignored(), [NAME]);
+    }
+    world.event(event("c3", ContainerEventAction::Destroy));
+    assert!(world.inventory.config.recreated.all().is_empty());
+}
+
+#[test]
+fn a_recreated_container_whose_image_is_known_never_has_the_inherited_name() {
+    let mut world = with_app();
+    let other = container("c9", "i2", &[(NAME, "other.example")]);
+    world.run(other.clone());
+    world.answer_image(image(&[]));
+    world.rename_to("c1", "app-old");
+    let listed = world.list_facts(vec![other, app("c2", "i2")]);
+    let mut rows = listed.changes.iter().flat_map(|change| &change.rows);
+    assert!(rows.all(|row| row.owner.to_string() == "own.example."));
+    assert!(world.served().contains(&"c2 own.example.".to_owned()));
+}
+
+#[test]
+fn a_label_that_the_user_has_moved_out_of_the_image_counts() {
+    // The container was replaced as by Compose, or after a recreation that was undone or never finished.
+    for (names, is_removed) in [
+        (&["0123456789ab_app"][..], false),
+        (&["app-old", "app", "backup"], false),
+        (&["app-old"], true),
+    ] {
+        let mut world = with_app();
+        for name in names {
+            world.rename_to("c1", name);
+        }
+        if is_removed {
+            world.event(event("c1", ContainerEventAction::Destroy));
+        }
+        world.run_app("c2", "i2");
+        world.answer_image(image(&[]));
+        let ignored = world.inventory.verdicts["c2"].origin.ignored();
+        assert!(ignored.is_empty(), "{names:?}");
+    }
+}
+
+#[test]
+fn an_inherited_variable_stays_ignored_after_a_recreation() {
+    let mut world = with_images(|config| config.settings.nginx_proxy = true);
+    let environment = ["VIRTUAL_HOST=bank.example".to_owned()];
+    let with_variable = |id, image_id| ContainerFacts {
+        name: "app".into(),
+        details: Some(Arc::new(ContainerDetails {
+            variables: NginxProxyVariables::from_environment(&environment),
+            ..ContainerDetails::default()
+        })),
+        ..container(id, image_id, &[])
+    };
+    world.list_facts(vec![with_variable("c1", "i1")]);
+    let defaults = ImageDefaults::new(&Labels::new(), &environment);
+    world.answer_image(ImageInspectResult::Found(defaults));
+    world.rename_to("c1", "app-old");
+    world.list_facts(vec![with_variable("c2", "i2")]);
+    world.answer_image(image(&[]));
+    let ignored = world.inventory.verdicts["c2"].origin.ignored();
+    assert_eq!(ignored, ["VIRTUAL_HOST"]);
+}
+
+/// Returns an inventory in which `app` runs as `c1`.
+fn with_app() -> InventoryFixture {
+    let mut world = with_images(|_| {});
+    world.list_facts(vec![app("c1", "i1")]);
+    world.answer_image(image(&APP_LABELS[..1]));
+    world
+}
+
+fn app(id: &str, image: &str) -> ContainerFacts {
+    ContainerFacts {
+        name: "app".into(),
+        ..container(id, image, &APP_LABELS)
+    }
+}
+
 impl InventoryFixture {
+    fn rename_to(&mut self, id: &str, name: &str) {
+        self.event(ContainerEvent {
+            name: Some(name.to_owned()),
+            ..event(id, ContainerEventAction::Rename)
+        });
+    }
+
+    /// Starts a container called `app`, whose event has no labels.
+    fn run_app(&mut self, id: &str, image: &str) {
+        let requested = self.event(ContainerEvent {
+            name: Some("app".to_owned()),
+            ..event(id, ContainerEventAction::Start)
+        });
+        let found = ContainerInspectResult::Found(app(id, image));
+        self.inspected(&requested.inspect[0], found);
+    }
+
     fn list_facts(&mut self, list: Vec<ContainerFacts>) -> ContainerInventoryActions {
         self.inventory.mirror.begin_list(self.now);
         let actions = self.inventory.handle_list(list, self.now);

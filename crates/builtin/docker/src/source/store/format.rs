@@ -15,7 +15,8 @@ use portolan_table::{HoldReason, RecordRow, RecordSource};
 use serde::{Deserialize, Serialize};
 
 use crate::config::DockerConfig;
-use crate::facts::WorkloadKind;
+use crate::facts::image::ImageDefaults;
+use crate::facts::{ContainerId, WorkloadKind};
 use crate::naming::screening::is_outside;
 use crate::verdict::rows::{RowKind, RowsBySource};
 
@@ -38,6 +39,10 @@ pub(super) struct StoredEngine {
     node: String,
     host_ips: Vec<IpAddr>,
     sources: Vec<StoredSource>,
+    /// The hashes of what recreated containers have from earlier images, by their IDs. Version 1 allows
+    /// this field to be absent, and its readers skip a field that they do not know.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    recreated: BTreeMap<String, ImageDefaults>,
 }
 
 /// The records of a container or service in one layer.
@@ -67,6 +72,9 @@ const MAX_STORED_DAYS: u64 = 30;
 /// The number of records that are stored for an engine, and of current names for a block.
 pub(super) const MAX_ENTRIES: usize = 16_384;
 
+/// The number of labels and variables that are stored for the recreated containers of an engine.
+pub(super) const MAX_COPIED_DEFAULTS: usize = 16_384;
+
 /// The number of names that are stored for a block although they are no longer local.
 pub(super) const MAX_FORMER_NAMES: usize = 1_024;
 
@@ -79,6 +87,16 @@ impl StoredNames {
             .flat_map(|block| block.names.keys())
             .filter_map(|name| name.parse().ok())
             .collect()
+    }
+
+    /// Iterates over the recreated containers of an engine. An ID always stands for the same container, so
+    /// neither the block, the host nor the age matters.
+    pub(super) fn recreated(&self, url: &str) -> impl Iterator<Item = (&str, &ImageDefaults)> {
+        self.0
+            .values()
+            .filter_map(move |block| block.engines.get(url))
+            .flat_map(|engine| &engine.recreated)
+            .map(|(id, copied)| (id.as_str(), copied))
     }
 
     /// Takes the records of an engine, unless they may be old or another host has stored them.
@@ -155,7 +173,24 @@ impl StoredEngine {
             node: node.to_owned(),
             host_ips,
             sources: sources.collect(),
+            recreated: BTreeMap::new(),
         }
+    }
+
+    /// Adds the recreated containers. One with a huge number of labels does not displace the others.
+    pub(super) fn with_recreated(self, recreated: BTreeMap<ContainerId, ImageDefaults>) -> Self {
+        let mut recreated: Vec<_> = recreated.into_iter().collect();
+        recreated.sort_by_key(|(_, copied)| copied.count());
+        let mut count = 0;
+        let recreated = recreated
+            .into_iter()
+            .take_while(|(_, copied)| {
+                count += copied.count();
+                count <= MAX_COPIED_DEFAULTS
+            })
+            .map(|(id, copied)| (id.to_string(), copied))
+            .collect();
+        Self { recreated, ..self }
     }
 
     /// Returns whether no record is lost, because the host still has all of the stored addresses.

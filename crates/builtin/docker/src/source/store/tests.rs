@@ -3,10 +3,11 @@ use std::fs;
 use portolan_runtime::clock::TimeOfDay;
 use portolan_table::HoldReason;
 
-use super::format::{MAX_ENTRIES, MAX_FORMER_NAMES};
+use super::format::{MAX_COPIED_DEFAULTS, MAX_ENTRIES, MAX_FORMER_NAMES};
 use super::*;
 use crate::config::DockerConfig;
 use crate::engine::endpoint::EngineEndpoint;
+use crate::facts::image::ImageDefaults;
 
 const BLOCK: &str = "dns://.:53";
 const URL: &str = "unix:///run/docker.sock";
@@ -87,18 +88,47 @@ fn the_numbers_of_names_and_records_are_limited() {
     assert_eq!(stored.rows(&config).values().flatten().count(), MAX_ENTRIES);
 }
 
+#[test]
+fn the_recreated_containers_of_version_1_are_read() {
+    assert_eq!(sample().recreated(URL).count(), 0);
+    let stored = read(include_bytes!("../../../tests/containers-v1-recreated"));
+    let (id, copied) = stored.recreated(URL).next().unwrap();
+    assert_eq!(id, "c1");
+    assert!(copied.has_label("portolan.target", "203.0.113.66"));
+    assert!(copied.has_variable("VIRTUAL_HOST", "bank.example"));
+    assert_eq!(stored.recreated("tcp://other:2375").count(), 0);
+}
+
+#[test]
+fn a_recreated_container_with_too_many_labels_does_not_displace_the_others() {
+    let with_labels = |count: usize| {
+        let labels = (0..count).map(|key| (key.to_string(), String::new()));
+        ImageDefaults::new(&labels.collect(), &[])
+    };
+    let recreated = [
+        ("a".into(), with_labels(MAX_COPIED_DEFAULTS)),
+        ("b".into(), with_labels(1)),
+    ];
+    let engine = engine("nas", 0).unwrap().with_recreated(recreated.into());
+    let mut stored = StoredNames::default();
+    let engines = vec![(URL.to_owned(), engine)];
+    stored.update(BLOCK.to_owned(), std::iter::empty(), engines, after(0));
+    let ids: Vec<_> = stored.recreated(URL).map(|(id, _)| id).collect();
+    assert_eq!(ids, ["b"]);
+}
+
 fn sample() -> StoredNames {
+    read(include_bytes!("../../../tests/containers-v1"))
+}
+
+fn read(content: &[u8]) -> StoredNames {
     let directory = tempfile::tempdir().unwrap();
     let file = RecoveryFile::new(
         &StateDirectory::new(Some(directory.path().into())),
         "containers",
     );
     assert!(file.is_writable());
-    fs::write(
-        file.path().unwrap(),
-        include_bytes!("../../../tests/containers-v1"),
-    )
-    .unwrap();
+    fs::write(file.path().unwrap(), content).unwrap();
     file.read().unwrap()
 }
 
