@@ -1,7 +1,6 @@
 # Runs Portolan without direct access to the Docker socket, which is equivalent to root
-# access to the host. A proxy holds the socket and passes on the requests that Portolan
-# needs: GET for /_ping, /version, /events, /networks, /containers/json,
-# /containers/{id}/json and /images/{id}/json.
+# access to the host. A proxy holds the socket and passes on only the requests that
+# Portolan needs, which socket-proxy/haproxy.cfg lists. It logs those that it refuses.
 #
 #   HOSTIP=192.168.16.61 docker compose -f socket-proxy.yml up -d
 #
@@ -11,21 +10,22 @@
 # proxy in that case.
 services:
   socket-proxy:
-    image: tecnativa/docker-socket-proxy:latest
+    image: haproxy:lts-alpine
     restart: unless-stopped
     logging: {driver: json-file, options: {max-size: 10m, max-file: "3"}}
-    environment:
-      # The proxy allows EVENTS, PING and VERSION by default. POST is denied.
-      CONTAINERS: 1
-      # This tells Portolan which labels a container only inherits from its image.
-      IMAGES: 1
-      # This tells Portolan which containers have their own address in the LAN.
-      NETWORKS: 1
-      POST: 0
+    # Root owns the socket, and so needs no capability to open it.
+    user: "0:0"
+    cap_drop: [ALL]
     read_only: true
-    tmpfs: [/run, /tmp]
+    security_opt: ["no-new-privileges:true"]
+    # The image's own signal would wait for the end of the stream of events.
+    stop_signal: SIGTERM
+    environment:
+      # Set this to 1 if the Corefile has `swarm`.
+      SERVICES: 0
     networks: [engine]
     volumes:
+      - ./socket-proxy:/usr/local/etc/haproxy:ro
       - /var/run/docker.sock:/var/run/docker.sock:ro
 
   portolan:

@@ -145,11 +145,13 @@ fn each_service_of_each_compose_file_limits_its_log() -> anyhow::Result<()> {
 
 #[test]
 #[ignore = "needs kubernetes_validate"]
-fn the_socket_proxy_allows_reading_containers_images_and_networks() -> anyhow::Result<()> {
+fn the_socket_proxy_gets_its_shipped_rules_and_no_published_port() -> anyhow::Result<()> {
     let text = fs::read_to_string(deploy("compose/socket-proxy.yml"))?;
     let file = python::run(&["manifests.py"], &text)?;
-    let allowed = &file[0]["services"]["socket-proxy"]["environment"];
-    let expected = json!({"CONTAINERS": 1, "IMAGES": 1, "NETWORKS": 1, "POST": 0});
-    ensure!(*allowed == expected, "{allowed}");
+    let proxy = &file[0]["services"]["socket-proxy"];
+    let rules = "./socket-proxy:/usr/local/etc/haproxy:ro";
+    ensure!(proxy["volumes"][0] == rules, "{proxy}");
+    ensure!(proxy["environment"] == json!({"SERVICES": 0}), "{proxy}");
+    ensure!(proxy["ports"].is_null(), "{proxy}");
     Ok(())
 }
