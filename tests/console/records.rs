@@ -2,11 +2,13 @@
 
 use anyhow::{Context as _, ensure};
 use portolan_testkit::http;
+use portolan_testkit::process::free_port;
 use portolan_testkit::wait::eventually;
 use serde_json::Value;
 
-use super::fixture::EngineFixture;
+use super::fixture::{EngineFixture, member};
 use super::lists::api_get;
+use crate::cli::fixture::run;
 use crate::server::TestServer;
 
 #[test]
@@ -238,4 +240,54 @@ pub(super) fn await_rows(
         (values == expected && list["total"] == expected.len()).then_some(())
     });
     found.with_context(|| format!("{query}: not {expected:?}: {list}"))
+}
+
+#[test]
+fn the_confirmation_of_a_record_names_the_sources_that_lose_the_name() -> anyhow::Result<()> {
+    let ports = [free_port(), free_port()];
+    let serve = |engine: &EngineFixture, name: &str, port: u16| {
+        let member = member(name, port, ports[0]);
+        let properties = format!("{member}\nfallthrough\nnames {{container}}.lan");
+        let lines = "custom-records\nhosts {\n192.0.2.9 tv.example.org\nfallthrough\n}";
+        engine.serve_with(&properties, lines, &[])
+    };
+    let engine = EngineFixture::start()?;
+    engine.run("wiki", "wiki.example.org,tv.example.org,*.apps.example.org");
+    let server = serve(&engine, "nas", ports[0])?;
+    let other_engine = EngineFixture::start()?;
+    other_engine.run("shop", "shop.example.org");
+    let _other = serve(&other_engine, "pi", ports[1])?;
+    for name in ["wiki.lan", "shop.example.org"] {
+        server.ports.await_address(name, [192, 0, 2, 10])?;
+    }
+
+    let at = format!("portolan/{}", server.ports.dns);
+    let wiki = Some("container wiki on");
+    for (record, expected) in [
+        (["wiki.example.org", "192.0.2.22"], wiki),
+        (["wiki.lan", "2001:db8::22"], wiki),
+        (["*.apps.example.org", "192.0.2.22"], wiki),
+        (
+            ["shop.example.org", "--public"],
+            Some("container shop on pi"),
+        ),
+        // The hosts file has already taken this name, and a wildcard keeps its other names.
+        (["tv.example.org", "192.0.2.22"], None),
+        (["vm.apps.example.org", "192.0.2.22"], None),
+    ] {
+        let arguments = [&["record", "set"][..], &record, &["--at", &at]].concat();
+        let output = run(&arguments, &[])?;
+        output.ensure_code(0)?;
+        let words: Vec<_> = output.stdout.split_whitespace().collect();
+        let text = words.join(" ");
+        let named = text.split_once("This takes the name from ");
+        match expected {
+            Some(source) => ensure!(
+                named.is_some_and(|(_, rest)| rest.starts_with(source)),
+                "{text}"
+            ),
+            None => ensure!(named.is_none(), "{text}"),
+        }
+    }
+    Ok(())
 }

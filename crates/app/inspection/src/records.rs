@@ -6,6 +6,7 @@ mod order;
 pub mod owner;
 mod plugin;
 pub(crate) mod search;
+mod shadowed;
 mod sort_key;
 pub mod unreachable;
 mod zones;

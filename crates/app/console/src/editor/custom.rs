@@ -9,9 +9,9 @@ use portolan_custom_records::directive::PLUGIN;
 use portolan_household::Stored;
 use portolan_household::record::CustomRrset;
 use portolan_inspection::ActiveConfigSnapshot;
-use portolan_inspection::items::{RecordState, UnservedRecordReason};
+use portolan_inspection::items::{RecordProvenance, RecordState, UnservedRecordReason};
 use portolan_inspection::records::hidden::QueryDetour;
-use portolan_inspection::text::{display_name, format_timestamp};
+use portolan_inspection::text::{display_name, format_timestamp, join_abridged};
 use portolan_members::ChangedSetting;
 use portolan_problems::CorefileAdvice;
 use portolan_proto::{Name, Rdata, Rrset, Rtype, address_from_rdata};
@@ -31,6 +31,9 @@ pub(super) struct CustomRecords<'l> {
     stores: &'l RecordStores,
     config: &'l ActiveConfigSnapshot,
 }
+
+/// The maximum number of sources that a confirmation names.
+const MAX_LISTED_SOURCES: usize = 3;
 
 impl<'l> CustomRecords<'l> {
     pub(super) fn new(stores: &'l RecordStores, config: &'l ActiveConfigSnapshot) -> Option<Self> {
@@ -136,6 +139,9 @@ impl<'l> CustomRecords<'l> {
             );
         }
         let mut obstacles: Vec<_> = obstacle.into_iter().flatten().collect();
+        if report.rrset.is_some() {
+            obstacles.extend(self.describe_shadowed(name).await);
+        }
         if has_changed {
             obstacles.extend(
                 self.stores
@@ -147,6 +153,17 @@ impl<'l> CustomRecords<'l> {
         }
         report.text = [vec![report.text], obstacles].concat().join(" ");
         Ok(report)
+    }
+
+    /// Returns a sentence about the other sources of a name, if its custom records answer in their place.
+    async fn describe_shadowed(&self, name: &Name) -> Option<String> {
+        let sources = self.stores.view.shadowed_sources(name, PLUGIN).await;
+        if sources.is_empty() {
+            return None;
+        }
+        let phrases: Vec<_> = sources.iter().map(RecordProvenance::phrase).collect();
+        let sources = join_abridged(&phrases, MAX_LISTED_SOURCES);
+        Some(format!("This takes the name from {sources}."))
     }
 
     /// Queries the records at each listener, and returns why none answers with them.
