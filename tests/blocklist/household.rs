@@ -60,18 +60,20 @@ impl FilteringServer {
             .try_for_each(|line| self.ensure_output(line, 0, ""))
     }
 
-    /// Submits a form of the pages about blocking, as someone who has logged in.
-    fn submit_form(&self, fields: &str) -> anyhow::Result<HttpResponse> {
+    /// Sets a password, and returns the cookie of a login with it.
+    fn log_in(&self) -> anyhow::Result<String> {
         self.command("password", "correct-horse\n")?
             .ensure_code(0)?;
         let login = password::submit(self, "correct-horse")?;
         let cookie = login
             .field("set-cookie")
             .and_then(|cookie| cookie.split(';').next());
-        let headers = [
-            password::ORIGIN,
-            &format!("Cookie: {}", cookie.context("no cookie")?),
-        ];
+        Ok(cookie.context("no cookie")?.to_owned())
+    }
+
+    /// Submits a form of the pages about blocking, as someone who has logged in.
+    fn submit_form(&self, fields: &str) -> anyhow::Result<HttpResponse> {
+        let headers = [password::ORIGIN, &format!("Cookie: {}", self.log_in()?)];
         http::post_form(self.server.ports.health, "/block", &headers, fields)
     }
 

@@ -1,7 +1,9 @@
 //! Tests of rules.
 
+use anyhow::ensure;
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
+use portolan_testkit::http;
 
 use super::TABLET;
 use crate::backup::fixture::file_with;
@@ -27,6 +29,21 @@ fn everything_can_be_blocked_for_a_group_except_some_names() -> anyhow::Result<(
     site.change(&["block forget /./ --group kids"])?;
     site.expect_from(TABLET, "", "example.net")?;
     site.ensure_output("block forget /./ --group kids", 5, "There is no rule")
+}
+
+#[test]
+fn a_rule_for_a_mac_address_is_listed_under_the_name_of_its_device() -> anyhow::Result<()> {
+    let site = FilteringServer::start("blocklist", &[])?;
+    site.change(&["client set tv 02:00:00:00:00:09"])?;
+    site.command("block deny ads.example.org --client 02:00:00:00:00:09", "")?;
+    let listed = "tv (02:00:00:00:00:09)";
+    site.ensure_output("block", 0, listed)?;
+
+    let cookie = format!("Cookie: {}", site.log_in()?);
+    let page =
+        http::request(site.server.ports.health, "GET", "/block?q=tv", &[&cookie])?.success()?;
+    ensure!(page.contains(&format!("for <bdi>{listed}</bdi>")), "{page}");
+    Ok(())
 }
 
 #[test]

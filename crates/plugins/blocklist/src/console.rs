@@ -3,6 +3,7 @@
 mod actions;
 mod allow;
 mod change;
+mod device_names;
 mod devices;
 mod explain;
 pub(crate) mod findings;
@@ -46,6 +47,7 @@ use portolan_runtime::clock::now;
 
 use self::actions::ROUTES;
 use self::allow::AllowControls;
+use self::device_names::DeviceNames;
 use self::items::{
     BlockChangeReport, BlockListItem, BlockPauseItem, GroupItem, NamedClientItem, ServiceItem,
 };
@@ -89,9 +91,12 @@ impl RoutePlugin for BlocklistService {
         };
 
         let rules = handler(
-            &(self.clone(), RuleList::default()),
-            async |(service, list), request| {
-                respond(list.page(&service.index().household, &request.query))
+            &(state.clone(), RuleList::default()),
+            async |(state, list), request| {
+                let index = state.service.index();
+                let seen = state.console.view.clients.identities();
+                let names = DeviceNames::new(&index.household, &seen);
+                respond(list.page(&index.household, &names, &request.query))
             },
         );
         let pauses = handler(state, async |state, request| {

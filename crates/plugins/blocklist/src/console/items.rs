@@ -17,6 +17,7 @@ use portolan_runtime::clock::now;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::device_names::DeviceNames;
 use super::outlook::named_client;
 use crate::status::ListStatus;
 
@@ -98,6 +99,8 @@ pub(crate) struct BlockRuleItem {
     pub during: Vec<String>,
     /// The number of seconds until the rule ends, if it does.
     pub remaining_s: Option<u64>,
+    /// The name of the device, if `client` is a MAC address whose device has one.
+    pub client_name: Option<String>,
 }
 
 /// A service that a rule can name, as listed in the API.
@@ -308,6 +311,15 @@ impl BlockRuleItem {
                 .map(ToString::to_string)
                 .collect(),
             remaining_s: rule.time.end().map(seconds_until),
+            client_name: None,
+        }
+    }
+
+    pub(super) fn with_client_name(self, names: &DeviceNames) -> Self {
+        let name = self.client.as_deref().and_then(|client| names.get(client));
+        Self {
+            client_name: name.map(str::to_owned),
+            ..self
         }
     }
 

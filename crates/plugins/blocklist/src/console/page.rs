@@ -27,6 +27,7 @@ use portolan_inspection::text::{capitalize, count, grouped};
 
 use self::exceptions::RowExceptions;
 use super::BlockingConsole;
+use super::device_names::DeviceNames;
 use super::form::{DAYS, GROUP_CHOICE};
 use super::items::{BlockListItem, BlockPauseItem, BlockRuleItem};
 use super::outlook::{ClockTime, shown_client};
@@ -204,6 +205,7 @@ impl BlockingConsole {
         let lists = self.block_lists(is_authorized);
         frame.has_problem = lists.iter().any(|list| list.error.is_some());
         let search = frame.parameter("q").trim().to_lowercase();
+        let devices = DeviceNames::new(&index.household, &self.console.view.clients.identities());
         let is_found = |rule: &Rule| {
             let Rule {
                 names,
@@ -211,11 +213,13 @@ impl BlockingConsole {
                 comment,
                 ..
             } = rule;
-            search.is_empty()
-                || contains_search(
-                    &format!("{names} {audience} {comment}").to_lowercase(),
-                    &search,
-                )
+            if search.is_empty() {
+                return true;
+            }
+            let audience = audience.to_string();
+            let device = devices.get(&audience).unwrap_or_default();
+            let text = format!("{names} {audience} {device} {comment}");
+            contains_search(&text.to_lowercase(), &search)
         };
         let mut audiences = Vec::new();
         if is_authorized {
@@ -245,7 +249,8 @@ impl BlockingConsole {
             blocked_queries: self.service.blocked_queries(),
             audiences,
             lists,
-            rules: RuleTable::new(&index, |rule| is_authorized && is_found(rule)),
+            rules: RuleTable::new(&index, |rule| is_authorized && is_found(rule))
+                .with_device_names(&devices),
             search,
         }))
     }
@@ -321,6 +326,17 @@ impl RuleTable {
             exceptions: RowExceptions::default(),
             more: wanted.count(),
         }
+    }
+
+    /// Shows the name of each device before its MAC address.
+    fn with_device_names(mut self, names: &DeviceNames) -> Self {
+        for row in &mut self.rows {
+            let rule = row.rule.clone().with_client_name(names);
+            if rule.client_name.is_some() {
+                row.audience = rule.shown_clients();
+            }
+        }
+        self
     }
 }
 

@@ -10,6 +10,7 @@ use portolan_console::parameters::{pagination, stale_cursor};
 use portolan_household::Household;
 use portolan_inspection::ListPage;
 
+use super::device_names::DeviceNames;
 use super::items::BlockRuleItem;
 
 /// The list of rules. It remembers their order until the household changes, so that a page reads only
@@ -32,6 +33,7 @@ impl RuleList {
     pub(super) fn page(
         &self,
         household: &Arc<Household>,
+        names: &DeviceNames,
         query: &str,
     ) -> Result<ListPage<BlockRuleItem>, UrlParameterError> {
         let wanted = pagination(query)?;
@@ -53,7 +55,7 @@ impl RuleList {
         let items: Vec<_> = rest
             .iter()
             .take(wanted.limit)
-            .map(|index| item_at(household, *index))
+            .map(|index| item_at(household, *index).with_client_name(names))
             .collect();
         Ok(ListPage {
             next: if items.len() < rest.len() {

@@ -28,7 +28,7 @@ pub(crate) fn show_rules(rules: &[BlockRuleItem]) -> Vec<String> {
         [
             &rule.action.to_string(),
             &rule.label_with_time(),
-            &rule.clients(),
+            &rule.shown_clients(),
             &rule.author,
             comment,
         ]
@@ -264,6 +264,14 @@ impl BlockRuleItem {
 
     pub(super) fn clients(&self) -> String {
         audience_text(self.client.as_ref(), self.group.as_ref())
+    }
+
+    /// Like [`Self::clients`], with the name of a device before its MAC address.
+    pub(super) fn shown_clients(&self) -> String {
+        match &self.client_name {
+            Some(name) => format!("{name} ({})", self.clients()),
+            None => self.clients(),
+        }
     }
 }
 

@@ -14,6 +14,7 @@ use portolan_runtime::clock::now;
 
 use super::family::OfflineSubject;
 use super::{RuleRow, RuleTable, pause_hint};
+use crate::console::device_names::DeviceNames;
 use crate::console::form::DAYS;
 use crate::console::items::GroupItem;
 use crate::console::outlook::Outlook;
@@ -94,7 +95,8 @@ pub(in crate::console) fn add_sections(
             rule.audience
                 .pattern()
                 .is_some_and(|pattern| pattern.matches(client))
-        }),
+        })
+        .with_device_names(&DeviceNames::new(&index.household, &[*client])),
     };
     // Naming a device is the first thing to do, but only once.
     let place = if client.is_name_trusted {
