@@ -2,11 +2,13 @@
 
 use anyhow::ensure;
 use portolan_testkit::docker::FakeContainer;
-use portolan_testkit::process::Signal;
+use portolan_testkit::process::{Signal, free_port};
 
 use super::fixture::{PublisherFixture, block, container};
 use super::mock::MockProviders;
 use super::once::publish;
+use crate::console::fixture::{EngineFixture, member};
+use crate::server::TestServer;
 
 #[test]
 #[ignore = "needs python"]
@@ -132,5 +134,35 @@ fn publisher_with_new_zones_waits_until_their_names_are_collected() -> anyhow::R
     std::fs::create_dir(directory.path().join("late"))?;
     site.await_count("preflight check passed", 2)?;
     ensure!(mock.control("webhook", "damage")?.is_empty());
+    Ok(())
+}
+
+#[test]
+#[ignore = "needs python"]
+fn all_members_are_published_beside_another_block_of_the_cluster() -> anyhow::Result<()> {
+    let mock = MockProviders::start()?;
+    let publisher = mock.directive("webhook", "names all");
+    let ports = [free_port(), free_port()];
+    let mut members = Vec::new();
+    for (name, port) in ["nas", "pi"].into_iter().zip(ports) {
+        let engine = EngineFixture::start()?;
+        engine.run(name, &format!("{name}.example.org"));
+        let containers = format!(
+            "bind 127.0.0.1\ndocker-cluster {{\n{}\nhost_ip 192.0.2.5\nlinger 0s\n{}\n}}",
+            engine.0.property(),
+            member(name, port, ports[0])
+        );
+        let corefile = format!(
+            "example.org:@dns {{\n{containers}\n{publisher}}}\nlan:@dns {{\n{containers}\n}}"
+        );
+        members.push((name, TestServer::start(&corefile)?, engine));
+    }
+    for (name, ..) in &members {
+        mock.await_values("webhook", name, "A 192.0.2.5")?;
+    }
+    for (name, _, engine) in &members {
+        engine.0.control().destroy(&EngineFixture::id(name));
+        mock.await_values("webhook", name, "")?;
+    }
     Ok(())
 }

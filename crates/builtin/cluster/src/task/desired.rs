@@ -1,23 +1,25 @@
 //! Passes this server's desired records to other members, and theirs to this server's publishers.
 
+use std::future::poll_fn;
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::Instant;
 
 use portolan_replication::{MemberId, OwnDesiredRecords};
 use portolan_table::{
-    DesiredRecordStore, DesiredRecords, DesiredRecordsBySource, RecordSource,
-    RemoteSourceDescription, SourceOrigin,
+    DesiredRecords, DesiredRecordsBySource, RecordSource, RemoteSourceDescription, SourceOrigin,
 };
 use tokio::sync::watch;
 
 use super::ClusterTask;
+use crate::attachment::{TableAttachmentStage, TableAttachmentState};
 use crate::known_hosts::MISSING_GRACE;
 
 /// The records that this server's sources want published to external DNS servers, with a cached
 /// form for other members.
 pub(super) struct LocalDesiredRecords {
-    /// The records as the sources report them.
-    wanted: watch::Receiver<DesiredRecords>,
+    /// The attachments that are served. Server blocks that differ in their publishers have one each.
+    attachments: Vec<FollowedAttachment>,
     /// The records when all sources were last complete. A reload must not withdraw those of a source that
     /// has yet to load again.
     last_complete: DesiredRecordsBySource,
@@ -25,48 +27,97 @@ pub(super) struct LocalDesiredRecords {
     announced: Option<OwnDesiredRecords>,
 }
 
+/// An attachment, and the records as its sources report them.
+struct FollowedAttachment {
+    state: Arc<TableAttachmentState>,
+    wanted: watch::Receiver<DesiredRecords>,
+}
+
 impl LocalDesiredRecords {
     pub(super) fn new() -> Self {
         Self {
-            wanted: DesiredRecordStore::default().subscribe(),
+            attachments: Vec::new(),
             last_complete: DesiredRecordsBySource::new(),
             announced: None,
         }
     }
 
-    /// Switches to watching `desired`, the records to publish of another `TableAttachment`.
-    pub(super) fn follow(&mut self, desired: &DesiredRecordStore) {
-        self.wanted = desired.subscribe();
+    /// Watches the records to publish of those of the `attachments` that are published.
+    pub(super) fn follow(&mut self, attachments: &[Arc<TableAttachmentState>]) {
+        let published: Vec<_> = attachments
+            .iter()
+            .filter(|state| state.stage() >= TableAttachmentStage::Published)
+            .collect();
+        let followed = self
+            .attachments
+            .iter()
+            .map(|known| Arc::as_ptr(&known.state));
+        if followed.eq(published.iter().map(|state| Arc::as_ptr(state))) {
+            return;
+        }
+        self.attachments = published
+            .into_iter()
+            .map(|state| FollowedAttachment {
+                state: Arc::clone(state),
+                wanted: state.desired.subscribe(),
+            })
+            .collect();
         self.announced = None;
     }
 
     /// Waits until the records to publish change. Cancel safe.
     pub(super) async fn changed(&mut self) {
-        if self.wanted.changed().await.is_err() {
-            std::future::pending::<()>().await;
-        }
+        let mut changes: Vec<_> = self
+            .attachments
+            .iter_mut()
+            .map(|attachment| Box::pin(attachment.wanted.changed()))
+            .collect();
+        // Each attachment holds its sender, so no channel closes.
+        poll_fn(|context| {
+            let has_changed = changes
+                .iter_mut()
+                .any(|change| change.as_mut().poll(context).is_ready());
+            if has_changed {
+                Poll::Ready(())
+            } else {
+                Poll::Pending
+            }
+        })
+        .await;
         self.announced = None;
     }
 
     /// Returns the records that we currently want published. They are incomplete until all engines have
     /// listed their containers.
-    fn for_peers(&mut self, me: &MemberId, are_containers_listed: bool) -> OwnDesiredRecords {
-        let current = self.wanted.borrow_and_update();
-        let is_complete = are_containers_listed && current.missing_source.is_none();
+    fn for_peers(&mut self, me: &MemberId) -> OwnDesiredRecords {
+        // The stages are read first, so that a complete attachment is seen with all its records.
+        let are_containers_listed = !self.attachments.is_empty()
+            && self
+                .attachments
+                .iter()
+                .all(|attachment| attachment.state.stage() == TableAttachmentStage::Complete);
+        let current: Vec<_> = self
+            .attachments
+            .iter_mut()
+            .map(|attachment| attachment.wanted.borrow_and_update())
+            .collect();
+        let is_complete =
+            are_containers_listed && current.iter().all(|part| part.missing_source.is_none());
         if let Some(announced) = &self.announced
             && announced.is_complete == is_complete
-            && !current.has_changed()
+            && !current.iter().any(watch::Ref::has_changed)
         {
             return announced.clone();
         }
 
+        let current = merge(current.iter().map(|part| &part.by_source));
         let wanted = if is_complete {
-            self.last_complete.clone_from(&current.by_source);
-            current.by_source.clone()
+            self.last_complete.clone_from(&current);
+            current
         } else {
             // A source that is missing for now keeps the records that it had.
             let mut wanted = self.last_complete.clone();
-            wanted.extend(current.by_source.clone());
+            wanted.extend(current);
             wanted
         };
         let announced = OwnDesiredRecords {
@@ -75,6 +126,31 @@ impl LocalDesiredRecords {
         };
         self.announced.insert(announced).clone()
     }
+}
+
+/// Returns the records of all `parts`. Several may have the same record of a source.
+fn merge<'a>(parts: impl Iterator<Item = &'a DesiredRecordsBySource>) -> DesiredRecordsBySource {
+    let mut merged = DesiredRecordsBySource::new();
+    for (source, records) in parts.flatten() {
+        let known = merged
+            .entry(source.clone())
+            .or_insert_with(|| Arc::clone(records));
+        if known != records {
+            let mut all: Vec<_> = known.iter().chain(records.iter()).collect();
+            all.sort_by_key(|record| &record.name);
+            let mut distinct = Vec::new();
+            for rivals in all.chunk_by(|one, other| one.name == other.name) {
+                let start = distinct.len();
+                for &record in rivals {
+                    if !distinct[start..].contains(record) {
+                        distinct.push(record.clone());
+                    }
+                }
+            }
+            *known = distinct.into();
+        }
+    }
+    merged
 }
 
 /// Describes each source as other members display it.
@@ -94,11 +170,7 @@ impl ClusterTask {
     /// Sends our records to publish and our offers to run `publish` jobs to other members, and
     /// passes theirs to our publishers.
     pub(super) async fn share_desired(&mut self, now: Instant) {
-        let are_containers_listed = self.tables.is_complete();
-        let wanted = self
-            .tables
-            .desired
-            .for_peers(&self.me, are_containers_listed);
+        let wanted = self.tables.desired.for_peers(&self.me);
         let mut offers = self.shared.election.offers.borrow().clone();
         // Make no offers during start-up, when this member may only seem to be alone.
         if !self.start.is_over {

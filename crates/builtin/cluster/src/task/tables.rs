@@ -54,6 +54,7 @@ impl ClusterTask {
         let Some(layer) = self.tables.latest_published_layer() else {
             return;
         };
+        self.tables.desired.follow(&self.tables.layers);
 
         // Read the stage before the sources, so that a complete layer is seen with all its records.
         let is_complete = layer.stage() == TableAttachmentStage::Complete;
@@ -132,13 +133,6 @@ impl TableConnection {
         }
     }
 
-    /// Returns whether all sources of the announced layer have finished their initial sync.
-    pub(super) fn is_complete(&self) -> bool {
-        self.announced
-            .as_ref()
-            .is_some_and(|announced| announced.layer.stage() == TableAttachmentStage::Complete)
-    }
-
     /// Checks the changes of other members for collisions, and sends them to every layer.
     pub(super) async fn apply_remote(&mut self, changes: &[RemoteRecordChange]) {
         for change in changes {
@@ -192,7 +186,6 @@ impl TableConnection {
         let derived = layer.derived.feed.subscribe(Arc::clone(changed));
         let mut changes = self.explicit_keys.replace(explicit.take());
         changes.extend(self.derived_keys.replace(derived.take()));
-        self.desired.follow(&layer.desired);
         self.announced = Some(AnnouncedTableLayer {
             layer,
             explicit,
