@@ -5,6 +5,8 @@
 mod address;
 mod follow;
 mod lost;
+mod neighbors;
+mod netlink;
 mod on_link;
 pub mod problems;
 mod selection;
@@ -13,5 +15,6 @@ mod system;
 pub use address::{HostInterfaceAddress, interfaces};
 pub use follow::{HostAddressConsumer, HostAddressContext, HostAddressReporter};
 pub use lost::LostAddressTracker;
+pub use neighbors::{NeighborEntry, NeighborState, NeighborTable, NextHop, for_each_neighbor};
 pub use selection::{HostIps, host_addresses, is_default_route_veth, is_own_address};
 pub use system::{has_docker_port, is_veth};

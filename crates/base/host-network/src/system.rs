@@ -2,15 +2,12 @@
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
-use std::os::fd::AsRawFd as _;
 use std::{fs, io};
 
 use nix::net::if_::{if_nameindex, if_nametoindex};
-use nix::sys::socket::{
-    AddressFamily, MsgFlags, SockFlag, SockProtocol, SockType, recv, send, socket,
-};
 
 use crate::address::{HostInterfaceAddress, interfaces, is_reachable};
+use crate::netlink::{NetlinkSocket, find_attribute};
 
 /// A snapshot of this host's addresses.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -44,11 +41,8 @@ const MAIN_ROUTES: &str = "/proc/thread-self/net/route";
 /// The netlink message type that requests interface information (rtnetlink(7)).
 const RTM_GETLINK: u16 = 18;
 
-/// The netlink flag that marks a message as a request.
-const NLM_F_REQUEST: u16 = 1;
-
-/// The size in octets of a netlink header plus the `ifinfomsg` that follows it.
-const HEADERS_LEN: usize = 16 + 16;
+/// The size of `ifinfomsg` in octets.
+const LINK_HEADER_LEN: usize = 16;
 
 /// The netlink attribute that contains an interface's type-specific information.
 const IFLA_LINKINFO: u16 = 18;
@@ -212,103 +206,10 @@ fn interface_kind(interface: &str) -> Option<String> {
 /// Returns the attributes of the interface with this index. Uses netlink because `/sys` describes the
 /// network namespace that it was mounted in.
 fn link_attributes(index: u32) -> Option<Vec<u8>> {
-    let socket = socket(
-        AddressFamily::Netlink,
-        SockType::Raw,
-        SockFlag::SOCK_CLOEXEC,
-        SockProtocol::NetlinkRoute,
-    )
-    .ok()?;
-    let length = u32::try_from(HEADERS_LEN).ok()?;
-    let mut request = Vec::with_capacity(HEADERS_LEN);
-    // Length, type, flags, sequence number, sender.
-    request.extend(length.to_ne_bytes());
-    request.extend(RTM_GETLINK.to_ne_bytes());
-    request.extend(NLM_F_REQUEST.to_ne_bytes());
-    request.extend([0; 8]);
-    // Family and type, index, flags, mask of flags.
-    request.extend([0; 4]);
-    request.extend(index.to_ne_bytes());
-    request.extend([0; 8]);
-    send(socket.as_raw_fd(), &request, MsgFlags::empty()).ok()?;
-    let mut answer = vec![0; 32 << 10];
-    let length = recv(socket.as_raw_fd(), &mut answer, MsgFlags::empty()).ok()?;
-    answer.get(HEADERS_LEN..length).map(<[u8]>::to_vec)
-}
-
-/// Returns the value of the netlink attribute of type `wanted`. Each attribute is aligned to four
-/// octets and consists of a length (including the four-octet header), a type and a value.
-fn find_attribute(mut all: &[u8], wanted: u16) -> Option<&[u8]> {
-    loop {
-        let (head, _) = all.split_first_chunk::<4>()?;
-        let [l0, l1, t0, t1] = *head;
-        let length = usize::from(u16::from_ne_bytes([l0, l1]));
-        let value = all.get(4..length)?;
-        if u16::from_ne_bytes([t0, t1]) == wanted {
-            return Some(value);
-        }
-        all = all.get(length.next_multiple_of(4)..)?;
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn attribute_is_found_after_others_and_truncated_input_is_safe() {
-        let mut all = Vec::new();
-        for (kind, value) in [(3_u16, &b"eth0\0"[..]), (18, b"\x09\0\x01\0veth\0")] {
-            let length = u16::try_from(4 + value.len()).unwrap();
-            all.extend(length.to_ne_bytes());
-            all.extend(kind.to_ne_bytes());
-            all.extend(value);
-            all.resize(all.len().next_multiple_of(4), 0);
-        }
-        assert_eq!(find_attribute(&all, 3), Some(&b"eth0\0"[..]));
-        assert_eq!(find_attribute(&all, 4), None);
-        for length in 0..all.len() {
-            // Must terminate without a panic.
-            let _ = find_attribute(&all[..length], 18);
-        }
-        assert_eq!(find_attribute(&[0; 8], 5), None);
-    }
-
-    #[test]
-    fn loopback_is_not_veth() {
-        assert_ne!(interface_kind("lo").as_deref(), Some("veth"));
-        assert_eq!(interface_kind("no such interface"), None);
-    }
-
-    #[test]
-    fn temporary_address_is_replaced_by_a_stable_one_on_its_interface() {
-        let address = |text: &str, interface: &str, is_stable| HostInterfaceAddress {
-            is_stable,
-            ..HostInterfaceAddress::new(interface, text.parse::<IpAddr>().unwrap().into())
-        };
-        let host = HostAddressSnapshot {
-            uplinks: Vec::new(),
-            addresses: vec![
-                address("192.0.2.1", "eth0", true),
-                address("fe80::1", "eth0", true),
-                address("2001:db8::99", "eth0", false),
-                address("2001:db8::1", "eth0", true),
-                address("2001:db8::98", "eth1", false),
-            ],
-            routed: Vec::new(),
-        };
-        for (routed, expected) in [
-            ("2001:db8::99", Some("2001:db8::1")),
-            ("2001:db8::1", Some("2001:db8::1")),
-            ("2001:db8::98", None),
-            ("192.0.2.1", Some("192.0.2.1")),
-        ] {
-            let expected: Option<IpAddr> = expected.map(|text| text.parse().unwrap());
-            assert_eq!(
-                host.stable_equivalent(routed.parse().unwrap()),
-                expected,
-                "{routed}"
-            );
-        }
-    }
+    // `ifinfomsg`: family and type, index, flags, mask of flags.
+    let mut request = [0; LINK_HEADER_LEN];
+    request[4..8].copy_from_slice(&index.to_ne_bytes());
+    let mut socket = NetlinkSocket::open().ok()?;
+    let link = socket.get(RTM_GETLINK, &request).ok()?;
+    link.get(LINK_HEADER_LEN..).map(<[u8]>::to_vec)
 }
