@@ -10,7 +10,7 @@ use std::fmt;
 use std::fs::{self, File, Permissions};
 use std::io::{self, ErrorKind};
 use std::os::fd::AsRawFd as _;
-use std::os::unix::fs::PermissionsExt as _;
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::os::unix::net::UnixListener;
 use std::path::{self, Path, PathBuf};
 
@@ -25,7 +25,7 @@ const NAME_PREFIX: &str = "portolan-";
 
 const NAME_SUFFIX: &str = ".sock";
 
-/// The socket file of this server, which is created again if it has been deleted.
+/// The socket file of this server, which is created again if it has been deleted or replaced.
 pub(crate) struct SocketFile {
     /// The places for the file, the best one first.
     directories: Vec<PathBuf>,
@@ -39,6 +39,8 @@ type ServeFn = dyn Fn(UnixListener) -> io::Result<DropGuard> + Send + Sync;
 /// A socket file that is being served. Dropping it removes the file.
 struct ServedFile {
     path: String,
+    /// The device and the inode. The listener keeps the inode in use, so no other file can get it.
+    identity: (u64, u64),
     _serving: DropGuard,
 }
 
@@ -65,11 +67,11 @@ impl SocketFile {
         }
     }
 
-    /// Creates the file unless it exists, and returns its absolute path. This blocks.
+    /// Creates the file unless it is in place, and returns its absolute path. This blocks.
     pub(crate) fn open(&self) -> io::Result<String> {
         let mut current = self.current.lock();
         if let Some(file) = &*current
-            && Path::new(&file.path).exists()
+            && file.is_in_place()
         {
             return Ok(file.path.clone());
         }
@@ -104,9 +106,11 @@ impl SocketFile {
             listener.set_nonblocking(true)?;
             let serving = (self.serve)(listener)?;
             fs::set_permissions(&draft, Permissions::from_mode(0o666))?;
+            let identity = identity(&draft)?;
             fs::rename(&draft, directory.join(&name))?;
             Ok(ServedFile {
                 path,
+                identity,
                 _serving: serving,
             })
         };
@@ -120,10 +124,22 @@ impl fmt::Debug for SocketFile {
     }
 }
 
+impl ServedFile {
+    /// Returns whether the path still leads to the listener. A copy of a socket file leads nowhere.
+    fn is_in_place(&self) -> bool {
+        identity(Path::new(&self.path)).is_ok_and(|found| found == self.identity)
+    }
+}
+
 impl Drop for ServedFile {
     fn drop(&mut self) {
         drop(fs::remove_file(&self.path));
     }
+}
+
+fn identity(path: &Path) -> io::Result<(u64, u64)> {
+    let metadata = fs::metadata(path)?;
+    Ok((metadata.dev(), metadata.ino()))
 }
 
 /// Removes the socket files of servers that were killed, as far as this user may.
@@ -189,6 +205,27 @@ mod tests {
         fs::remove_file(socket.open().unwrap()).unwrap();
 
         probe(Path::new(&socket.open().unwrap())).unwrap();
+    }
+
+    #[test]
+    fn two_servers_create_their_files_again_in_a_copy_of_their_directory() {
+        let root = tempfile::tempdir().unwrap();
+        let state = root.path().join("state");
+        fs::create_dir(&state).unwrap();
+        let sockets = [socket_file(&[&state]), socket_file(&[&state])];
+        let before = sockets.each_ref().map(|socket| socket.open().unwrap());
+        fs::rename(&state, root.path().join("old")).unwrap();
+        fs::create_dir(&state).unwrap();
+        for path in before {
+            drop(UnixListener::bind(path).unwrap());
+        }
+
+        let after = sockets.each_ref().map(|socket| socket.open().unwrap());
+
+        for path in after {
+            probe(Path::new(&path)).unwrap();
+        }
+        assert_eq!(state.read_dir().unwrap().count(), 2);
     }
 
     #[test]
