@@ -177,6 +177,30 @@ fn a_configuration_that_only_root_can_read_does_not_count_as_changed() -> anyhow
 }
 
 #[test]
+#[ignore = "needs root"]
+fn the_remedy_for_a_file_that_only_root_can_read_names_the_user() -> anyhow::Result<()> {
+    require_root()?;
+    let directory = tempfile::tempdir()?;
+    fs::set_permissions(directory.path(), Permissions::from_mode(0o755))?;
+    let token = directory.path().join("token");
+    fs::write(&token, "0123456789abcdef0123456789abcdef")?;
+    fs::set_permissions(&token, Permissions::from_mode(0o600))?;
+    let site = TestServer::start_with(&corefile(""), |it, _| it.args(["--user", "65534"]))?;
+    fs::set_permissions(site.process.directory(), Permissions::from_mode(0o755))?;
+
+    let console = format!("console {{\ntoken_file {}\n}}", token.display());
+    site.rewrite(&corefile(&console))?;
+    site.process.signal(Signal::SIGHUP)?;
+    await_raised(&site, "reload_failed", "user 65534 can read it")?;
+
+    let file = site.process.directory().join("Corefile");
+    fs::set_permissions(file, Permissions::from_mode(0o600))?;
+    site.process.signal(Signal::SIGHUP)?;
+    await_raised(&site, "reload_failed", "Let user 65534 read Corefile")?;
+    Ok(())
+}
+
+#[test]
 fn an_admin_port_that_is_taken_is_a_problem_until_it_is_free() -> anyhow::Result<()> {
     let holder = TcpListener::bind("127.0.0.1:0")?;
     let address = holder.local_addr()?.to_string();

@@ -4,6 +4,7 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
+use nix::unistd::Uid;
 use portolan_config::{IgnoredDirective, IgnoredDirectiveExtent, LoadedConfig};
 use portolan_problems::{Problem, ProblemKind};
 
@@ -38,7 +39,7 @@ const ALL_NAMES: &str = ".";
 
 pub(super) fn reload_failed(file: &str, error: &anyhow::Error) -> Problem {
     let (cause, fix) = match error.downcast_ref::<ConfigLoadError>() {
-        Some(error) => (describe(error), run_check(file)),
+        Some(error) => (describe(error), how_to_fix(file, error)),
         None => (
             "The configuration is valid, but could not be applied.".to_owned(),
             "Fix the error, which is in the log.".to_owned(),
@@ -70,12 +71,26 @@ pub(super) fn config_changed(file: &str, error: Option<&ConfigLoadError>) -> Pro
                 "{} A reload or a restart would fail.",
                 describe(error)
             ))
-            .with_remedy(format!("{} Then {HOW_TO_RELOAD}.", run_check(file))),
+            .with_remedy(format!("{} Then {HOW_TO_RELOAD}.", how_to_fix(file, error))),
     }
 }
 
-fn run_check(file: &str) -> String {
-    format!("Run portolan check {file}, and fix what it reports.")
+/// Returns the remedy for a configuration that this process cannot load. `portolan check` may be able to
+/// load it, because it often runs as root.
+fn how_to_fix(file: &str, error: &ConfigLoadError) -> String {
+    let user = Uid::effective();
+    match error {
+        ConfigLoadError::Read { reason, .. }
+            if reason.kind() == io::ErrorKind::PermissionDenied =>
+        {
+            format!("Let user {user} read {file}.")
+        }
+        ConfigLoadError::Invalid(_) if !user.is_root() => format!(
+            "If that line names a file, make sure that user {user} can read it. Otherwise run \
+             portolan check {file}, and fix what it reports."
+        ),
+        _ => format!("Run portolan check {file}, and fix what it reports."),
+    }
 }
 
 pub(super) fn reload_pending(file: &str, interval: Duration) -> Problem {
