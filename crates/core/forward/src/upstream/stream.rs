@@ -2,7 +2,8 @@
 //!
 //! A router that forgets a connection, or gets a new public address, drops its packets without a
 //! reset. A query on a connection that has gone silent is therefore repeated on a new one. The name
-//! or the line may just be slow, so the old connection stays in use if it responds first.
+//! or the line may just be slow, so the old connection stays in use if it responds first. [`retry`] has
+//! the rule for a connection that the upstream ends.
 
 pub(crate) mod activity;
 pub(crate) mod connection;
@@ -11,6 +12,7 @@ mod dial;
 mod https;
 mod large_responses;
 mod prompt_ack;
+mod retry;
 pub(crate) mod started;
 pub(crate) mod tcp;
 

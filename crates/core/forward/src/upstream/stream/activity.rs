@@ -1,6 +1,7 @@
 //! The record of a TCP, TLS or HTTPS connection's activity, and the timeouts that depend on it.
 
 use std::future::pending;
+use std::mem;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -44,7 +45,7 @@ pub(crate) struct ConnectionLimits {
 pub(crate) struct ConnectionActivity {
     limits: ConnectionLimits,
     /// The time at which dialing started.
-    created: Instant,
+    pub(super) created: Instant,
     opened: SetOnce<Instant>,
     traffic: Mutex<ConnectionTraffic>,
     /// Notified when the upstream's idle timeout has changed.
@@ -64,6 +65,33 @@ struct ConnectionTraffic {
     last_round_trip: Option<Duration>,
     /// The idle timeout in the latest response's keepalive option, if it had one.
     keepalive: Option<Duration>,
+    /// The number of complete responses.
+    responses: usize,
+    /// Whether the connection only finishes its pending queries.
+    is_retired: bool,
+    /// Whether the pool has been told that the connection has lost a query.
+    is_loss_reported: bool,
+}
+
+/// A snapshot of a connection's state, used to choose a connection for a query.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct ConnectionStatus {
+    /// Whether the connection accepts another query.
+    pub(crate) usable: bool,
+    /// Whether the connection is established.
+    pub(crate) open: bool,
+    /// The number of pending queries.
+    pub(crate) waiting: usize,
+    /// The number of complete responses.
+    pub(crate) responses: usize,
+}
+
+/// The phases of every kind of connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum ConnectionPhaseKind {
+    Dialing,
+    Open,
+    Closed,
 }
 
 /// A guard that counts a query as pending on a connection until it is dropped.
@@ -83,6 +111,9 @@ impl ConnectionActivity {
                 last_response: None,
                 last_round_trip: None,
                 keepalive: None,
+                responses: 0,
+                is_retired: false,
+                is_loss_reported: false,
             }),
             keepalive_changed: Notify::new(),
         })
@@ -107,36 +138,77 @@ impl ConnectionActivity {
     /// Records a response. `sent` is the time of its query, if that is still pending.
     pub(super) fn on_response(&self, sent: Option<Instant>, now: Instant) {
         let mut traffic = self.traffic.lock();
-        traffic.used = now;
-        traffic.last_response = Some(now);
-        traffic.silent_since = (traffic.waiting > usize::from(sent.is_some())).then_some(now);
-        traffic.last_round_trip = sent.map(|sent| now - sent).or(traffic.last_round_trip);
+        traffic.record_arrival(sent, now);
+        traffic.responses = traffic.responses.saturating_add(1);
+    }
+
+    /// Records the header of an HTTP response, whose body is yet to be read.
+    pub(super) fn on_header(&self, sent: Instant, now: Instant) {
+        self.traffic.lock().record_arrival(Some(sent), now);
+    }
+
+    /// Keeps further queries from the connection.
+    pub(super) fn retire(&self) {
+        self.traffic.lock().is_retired = true;
+    }
+
+    /// Returns `true` for only the first of the queries that are lost with the connection.
+    pub(super) fn take_first_loss(&self) -> bool {
+        !mem::replace(&mut self.traffic.lock().is_loss_reported, true)
     }
 
     /// Records the upstream's idle timeout, in units of 100 ms. `None` means that the response had
     /// no keepalive option, which cancels an earlier timeout (RFC 7828 §3.2.2).
     pub(super) fn keep_alive(&self, timeout: Option<u16>) {
         let timeout = timeout.map(|units| Duration::from_millis(100) * u32::from(units));
-        if std::mem::replace(&mut self.traffic.lock().keepalive, timeout) != timeout {
+        if mem::replace(&mut self.traffic.lock().keepalive, timeout) != timeout {
             self.keepalive_changed.notify_one();
         }
     }
 
-    /// Returns whether the connection may be given another query, unless it has closed.
-    pub(super) fn is_usable(&self, now: Instant) -> bool {
+    /// Returns the status of the connection, which is in this `phase`.
+    pub(super) fn status(&self, phase: ConnectionPhaseKind, now: Instant) -> ConnectionStatus {
         let traffic = self.traffic.lock();
+        ConnectionStatus {
+            usable: phase != ConnectionPhaseKind::Closed && self.is_usable(&traffic, now),
+            open: phase == ConnectionPhaseKind::Open,
+            waiting: traffic.waiting,
+            responses: traffic.responses,
+        }
+    }
+
+    /// Returns whether the handshake has succeeded, even if the connection has closed since.
+    pub(super) fn has_opened(&self) -> bool {
+        self.opened.initialized()
+    }
+
+    pub(super) fn last_response(&self) -> Option<Instant> {
+        self.traffic.lock().last_response
+    }
+
+    /// Returns whether there has been neither a query nor a response within `time`.
+    pub(super) fn is_quiet_for(&self, time: Duration, now: Instant) -> bool {
+        self.traffic.lock().used + time <= now
+    }
+
+    /// Returns whether the upstream leaves queries waiting on the connection, and has never responded on it.
+    pub(super) fn is_ignored(&self, now: Instant) -> bool {
+        let traffic = self.traffic.lock();
+        let is_in_use = traffic.waiting > 0 && !traffic.is_retired;
+        is_in_use && traffic.last_response.is_none() && traffic.is_silent(now)
+    }
+
+    /// Returns whether the connection may be given another query, unless it has closed.
+    fn is_usable(&self, traffic: &ConnectionTraffic, now: Instant) -> bool {
         // RFC 7828 §3.2.2: with a timeout of 0, the upstream wants no more queries.
-        if traffic.keepalive == Some(Duration::ZERO) {
+        if traffic.is_retired || traffic.keepalive == Some(Duration::ZERO) {
             return false;
         }
         let is_expired = traffic.waiting == 0 && now >= traffic.used + self.limits.expire;
         if is_expired {
             return false;
         }
-        let is_silent = traffic
-            .silent_since
-            .is_some_and(|since| now >= since + SILENCE_TIMEOUT);
-        if is_silent {
+        if traffic.is_silent(now) {
             return false;
         }
         self.limits
@@ -226,6 +298,20 @@ impl ConnectionActivity {
                 return;
             }
         }
+    }
+}
+
+impl ConnectionTraffic {
+    fn record_arrival(&mut self, sent: Option<Instant>, now: Instant) {
+        self.used = now;
+        self.last_response = Some(now);
+        self.silent_since = (self.waiting > usize::from(sent.is_some())).then_some(now);
+        self.last_round_trip = sent.map(|sent| now - sent).or(self.last_round_trip);
+    }
+
+    fn is_silent(&self, now: Instant) -> bool {
+        self.silent_since
+            .is_some_and(|since| now >= since + SILENCE_TIMEOUT)
     }
 }
 

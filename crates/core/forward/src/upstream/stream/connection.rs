@@ -5,7 +5,7 @@
 //! that a burst of a hundred queries opens only one.
 //!
 //! A task drives the connection. It ends when the peer closes, when the connection has been idle
-//! for too long, or when the last [`PipelinedConnection`] is dropped.
+//! for too long, or when the [`PipelinedConnection`] is dropped.
 //!
 //! Large responses are read only when memory is available for them
 //! ([`crate::upstream::stream::large_responses`]).
@@ -13,12 +13,12 @@
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::future::poll_fn;
+use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
-use std::{io, mem};
 
 use parking_lot::Mutex;
 use tokio::io::{
@@ -29,7 +29,10 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
 use crate::upstream::error::{ExchangeErrorKind, ExchangeStepError, UpstreamExchangeStep};
-use crate::upstream::stream::activity::{ConnectionActivity, ConnectionLimits, PendingQueryGuard};
+use crate::upstream::stream::activity::{
+    ConnectionActivity, ConnectionLimits, ConnectionPhaseKind, ConnectionStatus, PendingQueryGuard,
+};
+use crate::upstream::stream::connections::PooledConnection;
 use crate::upstream::stream::dial::{DialedStream, with_timeout};
 use crate::upstream::stream::large_responses::{
     LARGE_RESPONSES, LARGE_THRESHOLD, MemoryReservation, ResponseMemoryBudget,
@@ -45,13 +48,12 @@ pub(crate) const DIAL_TIMEOUT: Duration = Duration::from_secs(3);
 /// The number of octets up to which queries are combined into one write.
 const WRITE_BATCH_SIZE: usize = 16 * 1024;
 
-/// A handle to a TCP or TLS connection that carries many queries at once. Clones share the
-/// connection.
-#[derive(Clone, Debug)]
+/// A handle to a TCP or TLS connection that carries many queries at once.
+#[derive(Debug)]
 pub(crate) struct PipelinedConnection {
     /// The queue of length-prefixed queries to write.
     outbox: mpsc::Sender<Vec<u8>>,
-    /// The state that the task and all clones share.
+    /// The state that the task and the queries share.
     state: Arc<Mutex<ConnectionState>>,
     pub(super) activity: Arc<ConnectionActivity>,
 }
@@ -92,7 +94,7 @@ struct RawMessage {
     memory: Option<MemoryReservation>,
 }
 
-/// The state of a pipelined connection, shared by its task and all handles.
+/// The state of a pipelined connection, shared by its task, its handle and its queries.
 #[derive(Debug)]
 struct ConnectionState {
     phase: ConnectionPhase,
@@ -103,10 +105,6 @@ struct ConnectionState {
     sent: u64,
     /// Whether the upstream has ever responded out of order on this connection.
     has_answered_out_of_order: bool,
-    /// The number of responses received.
-    answered: u32,
-    /// Whether the pool has been told that the connection was closed after one response.
-    is_close_reported: bool,
 }
 
 /// The lifecycle phase of a pipelined connection.
@@ -128,17 +126,6 @@ struct ResponseWaiterGuard {
     number: u64,
 }
 
-/// A snapshot of a connection's state, used to choose a connection for a query.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct ConnectionStatus {
-    /// Whether the connection accepts another query.
-    pub(crate) usable: bool,
-    /// Whether the connection is established.
-    pub(crate) open: bool,
-    /// The number of pending queries.
-    pub(crate) waiting: usize,
-}
-
 impl PipelinedConnection {
     /// Returns a connection that `dial` establishes, and the future that drives it.
     pub(crate) fn new(
@@ -153,8 +140,6 @@ impl PipelinedConnection {
             waiting: BTreeMap::new(),
             sent: 0,
             has_answered_out_of_order: false,
-            answered: 0,
-            is_close_reported: false,
         }));
         let connection = Self {
             outbox,
@@ -187,47 +172,12 @@ impl PipelinedConnection {
         Ok(sent_query)
     }
 
-    pub(crate) fn status(&self, now: Instant) -> ConnectionStatus {
-        let state = self.state.lock();
-        ConnectionStatus {
-            usable: self.activity.is_usable(now)
-                && !matches!(state.phase, ConnectionPhase::Closed(_))
-                && state.waiting.len() < MAX_WAITING,
-            open: matches!(state.phase, ConnectionPhase::Open(_)),
-            waiting: state.waiting.len(),
-        }
-    }
-
-    /// Returns whether the upstream has responded out of order on this connection, which shows that
-    /// queries do not block each other.
-    pub(crate) fn has_answered_out_of_order(&self) -> bool {
-        self.state.lock().has_answered_out_of_order
-    }
-
-    /// Returns whether `other` is a handle to the same connection.
-    pub(crate) fn is_same(&self, other: &Self) -> bool {
-        Arc::ptr_eq(&self.state, &other.state)
-    }
-
     /// Returns the local address while the connection is open.
     pub(crate) fn local(&self) -> Option<SocketAddr> {
         match self.state.lock().phase {
             ConnectionPhase::Open(local) => local,
             ConnectionPhase::Dialing | ConnectionPhase::Closed(_) => None,
         }
-    }
-
-    /// Returns the number of responses that have arrived.
-    pub(crate) fn responses(&self) -> u32 {
-        self.state.lock().answered
-    }
-
-    /// Returns whether the connection was closed after exactly one response. Of the queries that
-    /// were lost with it, only the first gets `true`.
-    pub(crate) fn take_close_after_one_response(&self) -> bool {
-        let mut state = self.state.lock();
-        let is_closed = matches!(state.phase, ConnectionPhase::Closed(_));
-        is_closed && state.answered == 1 && !mem::replace(&mut state.is_close_reported, true)
     }
 
     /// Registers a pending query under an unused random id.
@@ -272,6 +222,30 @@ impl PipelinedConnection {
             sent: now,
             is_behind,
         })
+    }
+}
+
+impl PooledConnection for PipelinedConnection {
+    const DEPTH: usize = 8;
+
+    fn activity(&self) -> &ConnectionActivity {
+        &self.activity
+    }
+
+    fn status(&self, now: Instant) -> ConnectionStatus {
+        let state = self.state.lock();
+        let phase = match state.phase {
+            ConnectionPhase::Dialing => ConnectionPhaseKind::Dialing,
+            ConnectionPhase::Open(_) => ConnectionPhaseKind::Open,
+            ConnectionPhase::Closed(_) => ConnectionPhaseKind::Closed,
+        };
+        let mut status = self.activity.status(phase, now);
+        status.usable &= status.waiting < MAX_WAITING;
+        status
+    }
+
+    fn answers_out_of_order(&self) -> bool {
+        self.state.lock().has_answered_out_of_order
     }
 }
 
@@ -338,7 +312,6 @@ impl ConnectionState {
         let waiter = id.and_then(|id| self.waiting.remove(&id));
         self.activity
             .on_response(waiter.as_ref().map(|waiter| waiter.since), now);
-        self.answered = self.answered.saturating_add(1);
         if let Some(waiter) = waiter {
             self.has_answered_out_of_order =
                 self.has_answered_out_of_order || self.has_before(waiter.number);
@@ -444,7 +417,7 @@ async fn read_message(
     })
 }
 
-/// Writes queries until the connection fails or all handles are dropped.
+/// Writes queries until the connection fails or its handle is dropped.
 async fn write(
     mut writer: impl AsyncWrite + Unpin,
     mut frames: mpsc::Receiver<Vec<u8>>,
@@ -540,7 +513,7 @@ mod tests {
             peer.write_u16(3).await.unwrap();
             peer.write_all(&query).await.unwrap();
             queries.remove(index).answer().await.unwrap();
-            assert_eq!(connection.has_answered_out_of_order(), overtakes);
+            assert_eq!(connection.answers_out_of_order(), overtakes);
         }
     }
 

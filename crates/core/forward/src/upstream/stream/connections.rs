@@ -1,16 +1,21 @@
 //! The connection pool of one upstream: choosing a connection for a query, and opening new ones.
+//!
+//! The pool learns two things from the connections that the upstream ends. One that ends after some
+//! responses shows how many queries a connection may carry, so a burst is spread over more of them. One
+//! that ends while an older one stays open was surplus, so the burst stays on those that are left (RFC
+//! 7766 §6.2.2).
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::fmt::Debug;
+use std::ptr;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use crate::upstream::stream::activity::ConnectionLimits;
-use crate::upstream::stream::connection::{ConnectionStatus, PipelinedConnection};
-
-/// The number of pending queries per connection at which another connection is opened.
-const PIPELINE_DEPTH: usize = 8;
+use crate::upstream::stream::activity::{
+    ConnectionActivity, ConnectionLimits, ConnectionStatus, MIN_SILENCE,
+};
 
 /// Maximum number of connections to an upstream that supports pipelining.
 const MAX_CONNECTIONS: usize = 16;
@@ -18,32 +23,70 @@ const MAX_CONNECTIONS: usize = 16;
 /// Maximum number of connections to an upstream that serves only one query per connection.
 const MAX_SERIAL_CONNECTIONS: usize = 512;
 
-/// A pool of pipelined TCP or TLS connections to one upstream.
+/// The time for which surplus connections are not opened again.
+const SURPLUS_PAUSE: Duration = Duration::from_secs(10);
+
+/// A pool of TCP, TLS or HTTPS connections to one upstream.
 #[derive(Debug)]
-pub(crate) struct ConnectionPool {
-    /// The connections that are open or being established, oldest first.
-    connections: Mutex<Vec<PipelinedConnection>>,
+pub(crate) struct ConnectionPool<C> {
+    state: Mutex<PoolState<C>>,
     limits: ConnectionLimits,
-    /// Whether the upstream closes a connection after one response.
-    is_serial: AtomicBool,
-    /// Whether a connection has had several responses since one was last closed after a single one.
-    has_reused: AtomicBool,
+}
+
+/// A connection that carries many queries at once.
+pub(crate) trait PooledConnection: Debug + Send + Sync {
+    /// The number of pending queries at which another connection is opened.
+    const DEPTH: usize;
+
+    fn activity(&self) -> &ConnectionActivity;
+
+    fn status(&self, now: Instant) -> ConnectionStatus;
+
+    /// Returns whether the queries on this connection are known not to block each other.
+    fn answers_out_of_order(&self) -> bool;
 }
 
 /// The connection that a pool chose for a query, and whether it was reused.
-pub(crate) struct ChosenConnection {
-    pub(crate) connection: PipelinedConnection,
+pub(crate) struct ChosenConnection<C> {
+    pub(crate) connection: Arc<C>,
     /// Whether the connection was already established.
     pub(crate) reused: bool,
 }
 
-impl ConnectionPool {
+#[derive(Debug)]
+struct PoolState<C> {
+    /// The connections that get queries, oldest first. Some may still be being established.
+    active: Vec<Arc<C>>,
+    /// Those, and the connections that only finish their queries, oldest first.
+    known: Vec<Weak<C>>,
+    /// The time of the last response on a connection that is no longer active.
+    last_response: Option<Instant>,
+    /// The number of queries after which the upstream ends a connection, if it does.
+    capacity: Option<usize>,
+    /// The most queries that a connection has carried since `capacity` was last considered.
+    most_carried: usize,
+    limit: Option<UpstreamConnectionLimit>,
+}
+
+/// The number of connections that the upstream has kept when it turned another one away.
+#[derive(Clone, Copy, Debug)]
+struct UpstreamConnectionLimit {
+    count: usize,
+    until: Instant,
+}
+
+impl<C: PooledConnection> ConnectionPool<C> {
     pub(crate) fn new(limits: ConnectionLimits) -> Self {
         Self {
-            connections: Mutex::default(),
+            state: Mutex::new(PoolState {
+                active: Vec::new(),
+                known: Vec::new(),
+                last_response: None,
+                capacity: None,
+                most_carried: 0,
+                limit: None,
+            }),
             limits,
-            is_serial: AtomicBool::new(false),
-            has_reused: AtomicBool::new(false),
         }
     }
 
@@ -52,30 +95,28 @@ impl ConnectionPool {
     pub(crate) fn choose(
         &self,
         now: Instant,
-        open: impl FnOnce() -> PipelinedConnection,
-    ) -> ChosenConnection {
-        let mut connections = self.connections.lock();
-        connections.retain(|connection| connection.status(now).usable);
-        let (busy_from, max_connections) = if self.is_serial.load(Ordering::Relaxed) {
-            (1, MAX_SERIAL_CONNECTIONS)
-        } else {
-            (PIPELINE_DEPTH, MAX_CONNECTIONS)
+        open: impl FnOnce() -> Arc<C>,
+    ) -> ChosenConnection<C> {
+        let mut pool = self.state.lock();
+        let busy_from = pool.capacity.unwrap_or(usize::MAX).min(C::DEPTH);
+        let rank = |status: ConnectionStatus| {
+            let would_delay_query = status.waiting >= busy_from || !status.open;
+            (would_delay_query, status.waiting)
         };
+        let mut least_busy: Option<(usize, ConnectionStatus)> = None;
+        pool.prune(now, |index, status| {
+            if least_busy.is_none_or(|(_, other)| rank(status) <= rank(other)) {
+                least_busy = Some((index, status));
+            }
+        });
 
-        let least_busy = connections
-            .iter()
-            .rev()
-            .map(|connection| (connection, connection.status(now)))
-            .min_by_key(|(_, status)| {
-                let would_delay_query = status.waiting >= busy_from || !status.open;
-                (would_delay_query, status.waiting)
-            });
-        if let Some((connection, status)) = least_busy
-            && (status.waiting < busy_from || connections.len() >= max_connections)
+        if let Some((index, status)) = least_busy
+            && (status.waiting < busy_from || pool.active.len() >= pool.max_connections(now))
+            && let Some(connection) = pool.active.get(index)
         {
             return ChosenConnection::known(connection, status);
         }
-        ChosenConnection::opened(open(), &mut connections)
+        pool.choose_new(open())
     }
 
     /// Chooses an idle or new connection for a query that is stuck behind another one. Returns
@@ -83,47 +124,54 @@ impl ConnectionPool {
     pub(crate) fn choose_idle_or_new(
         &self,
         now: Instant,
-        open: impl FnOnce() -> PipelinedConnection,
-    ) -> Option<ChosenConnection> {
-        let mut connections = self.connections.lock();
+        open: impl FnOnce() -> Arc<C>,
+    ) -> Option<ChosenConnection<C>> {
+        let mut pool = self.state.lock();
         // If the upstream answers out of order, no query is stuck, and another connection is no help.
-        if connections
-            .iter()
-            .any(PipelinedConnection::has_answered_out_of_order)
-        {
+        if pool.answers_out_of_order() {
             return None;
         }
 
-        connections.retain(|connection| connection.status(now).usable);
-        if let Some(idle) = youngest_idle(&connections, now) {
+        pool.prune(now, |_, _| {});
+        if let Some(idle) = youngest_idle(&pool.active, now) {
             return Some(idle);
         }
-        if connections.len() >= MAX_CONNECTIONS {
-            return None;
-        }
-        Some(ChosenConnection::opened(open(), &mut connections))
+        pool.has_room(now).then(|| pool.choose_new(open()))
     }
 
     /// Adds a connection that has responded, unless the pool has it or is full. It may be that of a
     /// probe, or one that was taken for silent.
-    pub(crate) fn add(&self, connection: PipelinedConnection) {
-        let mut connections = self.connections.lock();
-        if connections.iter().any(|known| known.is_same(&connection)) {
+    pub(crate) fn add(&self, connection: Arc<C>) {
+        let mut pool = self.state.lock();
+        if pool.is_active(&connection) {
             return;
         }
         let now = Instant::now();
-        connections.retain(|known| known.status(now).usable);
-        if connections.len() < MAX_CONNECTIONS {
-            connections.push(connection);
+        pool.prune(now, |_, _| {});
+        if pool.has_room(now) {
+            pool.activate(connection);
+        }
+    }
+
+    /// Like [`Self::add`], but the connection takes the place of all others.
+    pub(crate) fn replace_all(&self, connection: Arc<C>) {
+        if connection.status(Instant::now()).usable {
+            let mut pool = self.state.lock();
+            pool.active.clear();
+            pool.activate(connection);
         }
     }
 
     /// Removes the connections that have not responded within `timeout`. Whatever broke one of them
-    /// has probably broken the idle ones too.
-    pub(crate) fn remove_silent(&self, timeout: Duration, now: Instant) {
-        self.connections
-            .lock()
-            .retain(|connection| !connection.activity.has_gone_silent(timeout, now));
+    /// has probably broken the idle ones too. Returns `false` instead if their replacements would be surplus.
+    pub(crate) fn remove_silent(&self, timeout: Duration, now: Instant) -> bool {
+        let mut pool = self.state.lock();
+        if pool.limit(now).is_some() {
+            return false;
+        }
+        pool.active
+            .retain(|connection| !connection.activity().has_gone_silent(timeout, now));
+        true
     }
 
     /// Drops idle connections, oldest first, until at most `max_idle` are left.
@@ -131,8 +179,8 @@ impl ConnectionPool {
         if self.limits.max_idle == 0 {
             return;
         }
-        let mut connections = self.connections.lock();
-        let is_idle = |connection: &PipelinedConnection| connection.status(now).waiting == 0;
+        let connections = &mut self.state.lock().active;
+        let is_idle = |connection: &C| connection.status(now).waiting == 0;
         let mut surplus = connections
             .iter()
             .filter(|connection| is_idle(connection))
@@ -145,23 +193,36 @@ impl ConnectionPool {
         });
     }
 
-    /// Records that a connection was closed before a query on it was answered.
-    pub(crate) fn record_lost_query(&self, connection: &PipelinedConnection) {
-        if !connection.take_close_after_one_response() {
-            return;
-        }
-        // dnsdist closes a connection when its backend fails one query, which may be the second. So
-        // one such connection says nothing about an upstream that has kept others open.
-        if !self.has_reused.swap(false, Ordering::Relaxed) {
-            self.is_serial.store(true, Ordering::Relaxed);
-        }
-    }
+    /// Records that the upstream has ended a retired connection before it answered a query on it. Returns
+    /// whether some connection makes progress: this one has carried other queries, another has outlived
+    /// it, or one has responded since it was opened.
+    pub(super) fn record_loss(&self, lost: &Arc<C>, now: Instant) -> bool {
+        let mut pool = self.state.lock();
+        pool.prune(now, |_, _| {});
+        let activity = lost.activity();
+        let status = lost.status(now);
+        // After GOAWAY, the upstream still answers the queries that it has accepted.
+        let accepted = if activity.has_opened() {
+            status.waiting
+        } else {
+            0
+        };
+        let carried = status.responses + accepted;
 
-    /// Records that a connection carried several responses, which shows that the upstream does not
-    /// close after one response.
-    pub(crate) fn record_reuse(&self) {
-        self.is_serial.store(false, Ordering::Relaxed);
-        self.has_reused.store(true, Ordering::Relaxed);
+        let survivors = pool.survivors(lost, now);
+        let has_progress = carried > 0
+            || !survivors.is_empty()
+            || pool.last_response.is_some_and(|at| at >= activity.created);
+        // Unbound gives its surplus connections 200 ms for each response.
+        let has_timed_out = accepted == 0 && activity.is_quiet_for(MIN_SILENCE, now);
+        if !has_progress {
+            pool.limit = None;
+        } else if !survivors.is_empty() && (carried == 0 || has_timed_out) {
+            pool.keep_only(survivors, now);
+        } else if carried > 0 && activity.take_first_loss() {
+            pool.record_capacity(carried);
+        }
+        has_progress
     }
 
     pub(crate) fn limits(&self) -> ConnectionLimits {
@@ -169,27 +230,159 @@ impl ConnectionPool {
     }
 }
 
-impl ChosenConnection {
-    fn known(connection: &PipelinedConnection, status: ConnectionStatus) -> Self {
-        Self {
-            connection: connection.clone(),
-            reused: status.open,
+impl<C: PooledConnection> PoolState<C> {
+    /// Removes the active connections that take no more queries, and passes the index and the status of
+    /// each other one to `visit`.
+    fn prune(&mut self, now: Instant, mut visit: impl FnMut(usize, ConnectionStatus)) {
+        let mut index = 0;
+        let mut ignored = None;
+        while let Some(connection) = self.active.get(index) {
+            let status = connection.status(now);
+            self.most_carried = self.most_carried.max(status.responses);
+            self.capacity.take_if(|count| status.responses > *count);
+            if status.usable {
+                visit(index, status);
+                index += 1;
+                continue;
+            }
+            let activity = connection.activity();
+            self.last_response = self.last_response.max(activity.last_response());
+            if activity.is_ignored(now) {
+                ignored = Some(status);
+            }
+            self.active.remove(index);
+        }
+
+        // An upstream at its limit may leave connections in the queue of its listener. They look established
+        // without TLS, and then like those of an upstream that answers in order and has a slow name.
+        if let Some(ignored) = ignored
+            && (!ignored.open || self.answers_out_of_order())
+            && self.has_responding_connection(now)
+        {
+            self.limit_to_active(now);
         }
     }
 
-    /// Chooses a new connection, and adds it to the pool.
-    fn opened(connection: PipelinedConnection, connections: &mut Vec<PipelinedConnection>) -> Self {
-        connections.push(connection.clone());
-        Self {
+    /// Returns the usable connections that are older than the `lost` one, or that have responded.
+    fn survivors(&self, lost: &Arc<C>, now: Instant) -> Vec<Arc<C>> {
+        let mut survivors = Vec::new();
+        let mut is_older = true;
+        for connection in self.known.iter().filter_map(Weak::upgrade) {
+            is_older &= !Arc::ptr_eq(&connection, lost);
+            let status = connection.status(now);
+            if status.usable && (is_older || status.responses > 0) {
+                survivors.push(connection);
+            }
+        }
+        survivors
+    }
+
+    /// Gives the next queries only to `survivors`. The upstream is likely to end the other connections too.
+    fn keep_only(&mut self, survivors: Vec<Arc<C>>, now: Instant) {
+        // A connection that carries one query would lose each further one.
+        if self.is_serial() {
+            return;
+        }
+        for connection in std::mem::replace(&mut self.active, survivors) {
+            if !self.is_active(&connection) {
+                connection.activity().retire();
+            }
+        }
+        self.limit_to_active(now);
+    }
+
+    fn limit_to_active(&mut self, now: Instant) {
+        self.limit = Some(UpstreamConnectionLimit {
+            count: self.active.len(),
+            until: now + SURPLUS_PAUSE,
+        });
+    }
+
+    /// Records that the upstream has ended a connection after it had `carried` this many queries.
+    fn record_capacity(&mut self, carried: usize) {
+        // dnsdist closes a connection when its backend fails one query, which may be the second. So
+        // one such connection says nothing about an upstream that has kept others open for longer.
+        if carried >= self.most_carried {
+            self.capacity = Some(carried);
+        }
+        self.most_carried = carried;
+    }
+
+    fn choose_new(&mut self, connection: Arc<C>) -> ChosenConnection<C> {
+        self.activate(Arc::clone(&connection));
+        ChosenConnection {
             connection,
             reused: false,
+        }
+    }
+
+    fn activate(&mut self, connection: Arc<C>) {
+        self.known.retain(|known| known.strong_count() > 0);
+        let is_known = self
+            .known
+            .iter()
+            .any(|known| ptr::eq(known.as_ptr(), Arc::as_ptr(&connection)));
+        if !is_known {
+            self.known.push(Arc::downgrade(&connection));
+        }
+        self.active.push(connection);
+    }
+
+    fn is_active(&self, connection: &Arc<C>) -> bool {
+        self.active
+            .iter()
+            .any(|active| Arc::ptr_eq(active, connection))
+    }
+
+    /// Returns whether a connection may be added that no query needs in order to be sent.
+    fn has_room(&self, now: Instant) -> bool {
+        self.active.len() < self.max_connections(now).min(MAX_CONNECTIONS)
+    }
+
+    fn max_connections(&self, now: Instant) -> usize {
+        if self.is_serial() {
+            return MAX_SERIAL_CONNECTIONS;
+        }
+        self.limit(now).unwrap_or(usize::MAX).min(MAX_CONNECTIONS)
+    }
+
+    fn limit(&self, now: Instant) -> Option<usize> {
+        let limit = self.limit?;
+        (now < limit.until).then_some(limit.count)
+    }
+
+    fn is_serial(&self) -> bool {
+        self.capacity == Some(1)
+    }
+
+    fn answers_out_of_order(&self) -> bool {
+        self.active
+            .iter()
+            .any(|connection| connection.answers_out_of_order())
+    }
+
+    fn has_responding_connection(&self, now: Instant) -> bool {
+        self.active
+            .iter()
+            .any(|connection| connection.status(now).responses > 0)
+    }
+}
+
+impl<C> ChosenConnection<C> {
+    fn known(connection: &Arc<C>, status: ConnectionStatus) -> Self {
+        Self {
+            connection: Arc::clone(connection),
+            reused: status.open,
         }
     }
 }
 
 /// Returns the youngest connection without pending queries, so that surplus ones expire.
 /// Established connections come first.
-fn youngest_idle(connections: &[PipelinedConnection], now: Instant) -> Option<ChosenConnection> {
+fn youngest_idle<C: PooledConnection>(
+    connections: &[Arc<C>],
+    now: Instant,
+) -> Option<ChosenConnection<C>> {
     let (connection, status) = connections
         .iter()
         .rev()
@@ -200,138 +393,4 @@ fn youngest_idle(connections: &[PipelinedConnection], now: Instant) -> Option<Ch
 }
 
 #[cfg(test)]
-mod tests {
-    use tokio::task::yield_now;
-    use tokio_util::task::TaskTracker;
-
-    use super::*;
-    use crate::upstream::stream::dial::DialedStream;
-    use crate::upstream::stream::prompt_ack::AckRequest;
-
-    #[tokio::test]
-    async fn queries_share_a_connection_until_it_is_full() {
-        let connections = connections(None, 0);
-        for _ in 0..2 * PIPELINE_DEPTH {
-            wait_on(&connections).await;
-        }
-        assert_eq!(connections.connections.lock().len(), 2);
-    }
-
-    #[tokio::test]
-    async fn an_upstream_that_closes_after_one_response_gets_one_query_per_connection() {
-        let connections = connections(None, 0);
-        connections.is_serial.store(true, Ordering::Relaxed);
-        for _ in 0..3 {
-            wait_on(&connections).await;
-        }
-        assert_eq!(connections.connections.lock().len(), 3);
-        connections.record_reuse();
-        wait_on(&connections).await;
-        assert_eq!(connections.connections.lock().len(), 3);
-    }
-
-    #[tokio::test]
-    async fn a_blocked_query_gets_an_idle_or_new_connection_within_the_limit() {
-        let connections = connections(None, 0);
-        let now = Instant::now();
-        connections.add(open());
-        let idle = connections.choose_idle_or_new(now, || panic!("one is idle"));
-        hold(idle.unwrap().connection).await;
-        for count in 1..MAX_CONNECTIONS {
-            assert_eq!(connections.connections.lock().len(), count);
-            let connection = connections
-                .choose_idle_or_new(now, open)
-                .unwrap()
-                .connection;
-            hold(connection).await;
-        }
-        assert!(
-            connections
-                .choose_idle_or_new(now, || panic!("too many"))
-                .is_none()
-        );
-    }
-
-    #[tokio::test]
-    async fn a_blocked_query_gets_the_youngest_idle_connection() {
-        let connections = connections(None, 0);
-        let youngest = open();
-        connections.add(open());
-        connections.add(youngest.clone());
-        let chosen = connections.choose_idle_or_new(Instant::now(), || panic!("two are idle"));
-        assert!(chosen.unwrap().connection.is_same(&youngest));
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn an_old_connection_gets_no_more_queries() {
-        let connections = connections(Some(Duration::from_millis(500)), 0);
-        wait_on(&connections).await;
-        tokio::time::advance(Duration::from_millis(400)).await;
-        assert!(
-            connections
-                .choose(Instant::now(), || panic!("another"))
-                .reused
-        );
-        tokio::time::advance(Duration::from_millis(200)).await;
-        let chosen = connections.choose(Instant::now(), open);
-        assert!(!chosen.reused);
-    }
-
-    #[tokio::test]
-    async fn no_more_connections_stay_idle_than_allowed() {
-        let connections = connections(None, 1);
-        for _ in 0..3 {
-            connections.add(open());
-        }
-        connections.drop_surplus(Instant::now());
-        assert_eq!(connections.connections.lock().len(), 1);
-    }
-
-    /// Creates a pool whose connections expire after 10 s.
-    fn connections(max_age: Option<Duration>, max_idle: usize) -> ConnectionPool {
-        ConnectionPool::new(ConnectionLimits {
-            expire: Duration::from_secs(10),
-            max_age,
-            max_idle,
-        })
-    }
-
-    /// Adds a query that never gets a response to the pool.
-    async fn wait_on(connections: &ConnectionPool) {
-        let chosen = connections.choose(Instant::now(), || open_with(connections.limits));
-        hold(chosen.connection).await;
-    }
-
-    /// Adds a query that never gets a response to `connection`.
-    async fn hold(connection: PipelinedConnection) {
-        TaskTracker::new().spawn(async move {
-            let frame = |id: u16| [&[0, 2][..], &id.to_be_bytes()].concat();
-            connection.query(frame).await.ok();
-        });
-        yield_now().await;
-        yield_now().await;
-    }
-
-    /// Opens a connection to a peer that never responds.
-    fn open() -> PipelinedConnection {
-        open_with(connections(None, 0).limits)
-    }
-
-    fn open_with(limits: ConnectionLimits) -> PipelinedConnection {
-        let dialed = async {
-            let (near, far) = tokio::io::duplex(64 * 1024);
-            TaskTracker::new().spawn(async move {
-                let _far = far;
-                std::future::pending::<()>().await;
-            });
-            Ok(DialedStream {
-                stream: Box::new(near),
-                local: None,
-                ack: AckRequest::default(),
-            })
-        };
-        let (connection, driver) = PipelinedConnection::new(dialed, limits);
-        TaskTracker::new().spawn(driver);
-        connection
-    }
-}
+mod tests;

@@ -1,9 +1,8 @@
 //! DNS over HTTPS (RFC 8484) to an upstream, on one HTTP/2 connection.
 //!
-//! HTTP/2 multiplexes requests itself, so each upstream has a single connection. It is opened for
-//! the first query, abandoned when it falls silent or idle, and reopened for the next query. An
-//! upstream that shuts the connection down reports which queries it has not processed, and they are
-//! retried on the next one. Redirects are not followed, and cookies are not stored.
+//! HTTP/2 multiplexes requests itself, so an upstream has a single connection, unless it ends each one
+//! after fewer queries than are waiting. That is opened for the first query, abandoned when it falls
+//! silent or idle, and reopened for the next query. Redirects are not followed, and cookies are not stored.
 
 mod message;
 
@@ -18,7 +17,6 @@ use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, MaybeDone, maybe_done};
 use h2::client::{ResponseFuture, SendRequest};
 use hyper::Request;
-use parking_lot::Mutex;
 use portolan_proto::{Message, Rcode};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
@@ -31,8 +29,11 @@ use crate::upstream::error::{
 };
 use crate::upstream::exchange::{ExchangeDeadline, ExchangeResponse, UDP_PAYLOAD};
 use crate::upstream::round_trip::RttEstimate;
-use crate::upstream::stream::activity::{ConnectionActivity, ConnectionLimits};
+use crate::upstream::stream::activity::{
+    ConnectionActivity, ConnectionLimits, ConnectionPhaseKind, ConnectionStatus,
+};
 use crate::upstream::stream::connection::DIAL_TIMEOUT;
+use crate::upstream::stream::connections::{ChosenConnection, ConnectionPool, PooledConnection};
 use crate::upstream::stream::dial::{UpstreamDialer, with_timeout};
 use crate::upstream::stream::https::message::{
     DohEndpoint, ResponseBody, age, check, http_error, read_body,
@@ -40,10 +41,6 @@ use crate::upstream::stream::https::message::{
 use crate::upstream::stream::large_responses::{LARGE_RESPONSES, ResponseMemoryBudget};
 use crate::upstream::stream::tcp::{parse_response, read_rcode};
 use crate::{DohMethod, DohPath, Question};
-
-/// Maximum number of times that a query is retried on a new connection because the upstream did not
-/// process its HTTP/2 stream.
-const MAX_DECLINED: u32 = 4;
 
 /// The HTTP/2 flow control windows: the octets accepted per response before memory is reserved for
 /// it, and per connection.
@@ -68,18 +65,16 @@ const ID: u16 = 0;
 pub(crate) struct HttpsTransport {
     dialer: UpstreamDialer,
     endpoint: DohEndpoint,
-    limits: ConnectionLimits,
-    /// The connection that new queries use, if there is one.
-    current: Mutex<Option<HttpConnection>>,
+    connections: ConnectionPool<HttpConnection>,
     spawner: TaskSpawner,
     /// The memory budget that large responses share.
     memory: &'static ResponseMemoryBudget,
 }
 
-/// A handle to an HTTP/2 connection that is open or being established. Clones share the connection.
-#[derive(Clone, Debug)]
+/// A handle to an HTTP/2 connection that is open or being established.
+#[derive(Debug)]
 struct HttpConnection {
-    /// The connection's phase. The connection is closed when the last clone is dropped.
+    /// The connection's phase. The connection is closed when the handle is dropped.
     phase: watch::Receiver<HttpConnectionPhase>,
     activity: Arc<ConnectionActivity>,
 }
@@ -109,9 +104,7 @@ struct DohResponse {
 
 /// A query on a connection. It is sent when it is first polled.
 pub(super) struct SentHttpsQuery {
-    connection: HttpConnection,
-    /// Whether the connection was already established.
-    reused: bool,
+    chosen: ChosenConnection<HttpConnection>,
     at: Instant,
     response: MaybeDone<BoxFuture<'static, Result<DohResponse, ExchangeStepError>>>,
 }
@@ -128,8 +121,7 @@ impl HttpsTransport {
         Self {
             endpoint: DohEndpoint::new(server_name, dialer.link.peer.port(), path, method),
             dialer,
-            limits,
-            current: Mutex::default(),
+            connections: ConnectionPool::new(limits),
             spawner,
             memory: &LARGE_RESPONSES,
         }
@@ -137,11 +129,10 @@ impl HttpsTransport {
 
     /// Prepares a query on the current connection, or on a new one.
     pub(super) fn send(&self, question: &Question, edns: bool, now: Instant) -> SentHttpsQuery {
-        let (connection, reused) = self.choose(now);
+        let chosen = self.choose(now);
         SentHttpsQuery {
-            response: maybe_done(self.query(&connection, question, edns)),
-            connection,
-            reused,
+            response: maybe_done(self.query(&chosen.connection, question, edns, now)),
+            chosen,
             at: now,
         }
     }
@@ -155,39 +146,42 @@ impl HttpsTransport {
         round_trip: Option<RttEstimate>,
         deadline: ExchangeDeadline,
     ) -> Result<ExchangeResponse, ExchangeError> {
-        let mut is_repeated = false;
-        let mut declined = 0;
+        let mut repeats = 0;
         loop {
             let sent = resumed
                 .take()
                 .unwrap_or_else(|| self.send(question, edns, Instant::now()));
-            let connection = sent.connection.clone();
-            let SentHttpsQuery { reused, at, .. } = sent;
-            let pending = pin!(self.await_or_replace(sent, question, edns, round_trip));
-            let result = connection
+            let chosen = ChosenConnection {
+                connection: Arc::clone(&sent.chosen.connection),
+                reused: sent.chosen.reused,
+            };
+            let at = sent.at;
+            let result = chosen
+                .connection
                 .activity
-                .run_until(at, deadline, pending)
+                .run_until(
+                    at,
+                    deadline,
+                    pin!(self.await_or_replace(sent, question, edns, round_trip)),
+                )
                 .await
                 .and_then(|DohResponse { octets, age }| {
                     let mut message = parse_response(octets, question, ID, edns)?;
                     subtract_age(&mut message, age);
                     Ok(message)
                 });
-            match result {
-                Ok(message) => return Ok(ExchangeResponse { message, reused }),
-                Err(error)
-                    if matches!(error.cause, ExchangeErrorKind::Declined)
-                        && declined < MAX_DECLINED =>
-                {
-                    declined += 1;
-                    self.retire(&connection);
+            let error = match result {
+                Ok(message) => {
+                    let reused = chosen.reused;
+                    return Ok(ExchangeResponse { message, reused });
                 }
-                // The upstream has just closed the connection, so a new one may succeed.
-                Err(error) if reused && !is_repeated && error.is_connection_lost() => {
-                    is_repeated = true;
-                }
-                Err(error) => return Err(self.exchange_error(error)),
-            }
+                Err(error) => error,
+            };
+            self.connections
+                .wait_to_repeat(&chosen, error, repeats, deadline)
+                .await
+                .map_err(|error| self.exchange_error(error))?;
+            repeats += 1;
         }
     }
 
@@ -200,7 +194,7 @@ impl HttpsTransport {
         deadline: ExchangeDeadline,
     ) -> Result<Rcode, ExchangeError> {
         let connection = self.open(step_timeout);
-        let pending = pin!(self.query(&connection, question, false));
+        let pending = pin!(self.query(&connection, question, false, Instant::now()));
         let result = connection
             .activity
             .run_until(Instant::now(), deadline, pending)
@@ -208,7 +202,7 @@ impl HttpsTransport {
         let rcode = result
             .and_then(|response| read_rcode(&response.octets, ID))
             .map_err(|error| self.exchange_error(error))?;
-        *self.current.lock() = Some(connection.clone());
+        self.connections.replace_all(connection);
         Ok(rcode)
     }
 
@@ -220,7 +214,7 @@ impl HttpsTransport {
         edns: bool,
         round_trip: Option<RttEstimate>,
     ) -> Result<DohResponse, ExchangeStepError> {
-        let connection = &sent.connection;
+        let connection = &sent.chosen.connection;
         let first = async {
             match sent.response {
                 MaybeDone::Future(response) => response.await,
@@ -228,75 +222,72 @@ impl HttpsTransport {
                 MaybeDone::Gone => Err(not_sent()),
             }
         };
-        let mut is_retired = false;
+        let mut is_replaced = false;
         let repeated = async {
             let silence = connection.activity.silence_timeout(round_trip);
             connection.activity.wait_for_silence(sent.at, silence).await;
-            self.retire(connection);
-            is_retired = true;
-            let (other, _) = self.choose(Instant::now());
-            self.query(&other, question, edns).await
+            if !self.connections.remove_silent(silence, Instant::now()) {
+                return None;
+            }
+            is_replaced = true;
+            let other = self.choose(Instant::now()).connection;
+            let error = match self.query(&other, question, edns, Instant::now()).await {
+                Ok(response) => return Some(response),
+                Err(error) => error,
+            };
+            self.connections.record_failed_copy(&other, error).await;
+            None
         };
         let response = tokio::select! {
             biased;
             result = first => result?,
-            Ok(response) = repeated => return Ok(response),
+            Some(response) = repeated => return Ok(response),
         };
         // The connection has answered after all, so it is put back into use.
-        if is_retired {
-            *self.current.lock() = Some(connection.clone());
+        if is_replaced {
+            self.connections.replace_all(Arc::clone(connection));
         }
         Ok(response)
     }
 
-    /// Returns the connection for the next query, and whether it is already established.
-    fn choose(&self, now: Instant) -> (HttpConnection, bool) {
-        let mut current = self.current.lock();
-        if let Some(connection) = current.as_ref()
-            && connection.is_usable(now)
-        {
-            let open = matches!(*connection.phase.borrow(), HttpConnectionPhase::Open(_));
-            return (connection.clone(), open);
-        }
-        let connection = self.open(DIAL_TIMEOUT);
-        *current = Some(connection.clone());
-        (connection, false)
-    }
-
-    /// Stops using `connection` for new queries.
-    fn retire(&self, connection: &HttpConnection) {
-        self.current
-            .lock()
-            .take_if(|current| Arc::ptr_eq(&current.activity, &connection.activity));
+    fn choose(&self, now: Instant) -> ChosenConnection<HttpConnection> {
+        self.connections.choose(now, || self.open(DIAL_TIMEOUT))
     }
 
     /// Starts establishing a new connection.
-    fn open(&self, step_timeout: Duration) -> HttpConnection {
+    fn open(&self, step_timeout: Duration) -> Arc<HttpConnection> {
         let (sender, phase) = watch::channel(HttpConnectionPhase::Dialing);
-        let activity = ConnectionActivity::new(self.limits, Instant::now());
+        let activity = ConnectionActivity::new(self.connections.limits(), Instant::now());
         self.spawner.run(drive(
             self.dialer.clone(),
             step_timeout,
             sender,
             Arc::clone(&activity),
         ));
-        HttpConnection { phase, activity }
+        Arc::new(HttpConnection { phase, activity })
     }
 
     /// Returns a future that sends a query on `connection` and waits for its response.
     fn query(
         &self,
-        connection: &HttpConnection,
+        connection: &Arc<HttpConnection>,
         question: &Question,
         edns: bool,
+        now: Instant,
     ) -> BoxFuture<'static, Result<DohResponse, ExchangeStepError>> {
         let mut query = Vec::with_capacity(512);
         let edns = edns.then_some(UDP_PAYLOAD);
         question.write_query(&mut query, ID, edns, UpstreamProtocol::Https);
         let request = self.endpoint.request(query);
-        let connection = connection.clone();
+        // A UDP worker chooses the connections for a whole batch before it polls any query.
+        let pending = connection.activity.on_query(now);
+        let connection = Arc::clone(connection);
         let memory = self.memory;
-        Box::pin(async move { connection.exchange(request?, memory).await })
+        Box::pin(async move {
+            let result = connection.exchange(request?, memory).await;
+            drop(pending);
+            result
+        })
     }
 
     /// Adds this transport's name and address to an error.
@@ -327,7 +318,7 @@ impl SentHttpsQuery {
         if let Some(response) = self.arrived() {
             subtract_age(answer, response.age);
         }
-        self.reused
+        self.chosen.reused
     }
 
     fn arrived(&mut self) -> Option<&DohResponse> {
@@ -335,24 +326,38 @@ impl SentHttpsQuery {
     }
 }
 
-impl HttpConnection {
-    /// Returns whether the connection can accept another query.
-    fn is_usable(&self, now: Instant) -> bool {
-        let is_closed = matches!(*self.phase.borrow(), HttpConnectionPhase::Closed(_));
-        !is_closed && self.activity.is_usable(now)
+impl PooledConnection for HttpConnection {
+    const DEPTH: usize = usize::MAX;
+
+    fn activity(&self) -> &ConnectionActivity {
+        &self.activity
     }
 
+    fn status(&self, now: Instant) -> ConnectionStatus {
+        let phase = match *self.phase.borrow() {
+            HttpConnectionPhase::Dialing => ConnectionPhaseKind::Dialing,
+            HttpConnectionPhase::Open(_) => ConnectionPhaseKind::Open,
+            HttpConnectionPhase::Closed(_) => ConnectionPhaseKind::Closed,
+        };
+        self.activity.status(phase, now)
+    }
+
+    fn answers_out_of_order(&self) -> bool {
+        true
+    }
+}
+
+impl HttpConnection {
     /// Sends a request, and reads its response.
     async fn exchange(
         &self,
         request: Request<Bytes>,
         memory: &'static ResponseMemoryBudget,
     ) -> Result<DohResponse, ExchangeStepError> {
-        let _pending = self.activity.on_query(Instant::now());
         let response = self.send_request(request).await?;
         let sent = Instant::now();
         let response = response.await.map_err(|error| request_error(&error))?;
-        self.activity.on_response(Some(sent), Instant::now());
+        self.activity.on_header(sent, Instant::now());
         check(&response)?;
         let age = age(response.headers());
         let octets = read_body(ResponseBody::of(response), memory).await?;
@@ -401,7 +406,7 @@ impl HttpConnection {
     }
 }
 
-/// Establishes a connection and drives it until it ends, expires, or its last handle is dropped.
+/// Establishes a connection and drives it until it ends, expires, or its handle is dropped.
 async fn drive(
     dialer: UpstreamDialer,
     step_timeout: Duration,
@@ -419,8 +424,7 @@ async fn drive(
             .handshake(stream)
             .await
             .map_err(|error| {
-                let cause = ExchangeErrorKind::Http(error.to_string().into());
-                ExchangeStepError::new(UpstreamExchangeStep::Dial, cause)
+                ExchangeStepError::new(UpstreamExchangeStep::Dial, request_error(&error).cause)
             })
     };
     let (sender, mut connection) = match with_timeout(DIAL_TIMEOUT, connecting).await {
@@ -435,7 +439,7 @@ async fn drive(
     phase.send_replace(HttpConnectionPhase::Open(Arc::new(sender.into())));
     tokio::select! {
         result = &mut connection => {
-            let error = result.map_or_else(|error| http_error(error.to_string()), |()| not_sent());
+            let error = result.map_or_else(|error| request_error(&error), |()| not_sent());
             phase.send_replace(HttpConnectionPhase::Closed(error));
             return;
         }
@@ -459,7 +463,7 @@ fn not_sent() -> ExchangeStepError {
     ExchangeStepError::new(UpstreamExchangeStep::Write, ExchangeErrorKind::Declined)
 }
 
-/// Classifies the error of a request that got no response.
+/// Classifies the error of a request that got no complete response.
 fn request_error(error: &h2::Error) -> ExchangeStepError {
     if is_declined(error) {
         return not_sent();

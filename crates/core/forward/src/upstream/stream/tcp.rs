@@ -1,6 +1,5 @@
 //! The TCP and TLS transport to an upstream.
 //!
-//! If the upstream has closed a connection in the meantime, the query is retried on another one.
 //! Some upstreams answer the queries on a connection strictly in order, however long one takes
 //! (contrary to RFC 7766 §6.2.1.1), so a query that is stuck behind another is also sent on a
 //! separate connection.
@@ -27,20 +26,19 @@ use crate::upstream::stream::connections::{ChosenConnection, ConnectionPool};
 use crate::upstream::stream::dial::UpstreamDialer;
 use crate::upstream::stream::started::StartedStreamExchange;
 
-/// Maximum number of times that a query is retried because its connection was closed.
-const MAX_CONNECTIONS_LOST: u32 = 2;
+type ChosenTcpConnection = ChosenConnection<PipelinedConnection>;
 
 /// The transport that queries one upstream over pooled TCP or TLS connections.
 #[derive(Debug)]
 pub(crate) struct TcpTransport {
     pub(super) dialer: UpstreamDialer,
-    pub(super) connections: ConnectionPool,
+    pub(super) connections: ConnectionPool<PipelinedConnection>,
     pub(super) spawner: TaskSpawner,
 }
 
 /// A query that is queued on a connection.
 pub(super) struct SentTcpQuery {
-    pub(super) chosen: ChosenConnection,
+    pub(super) chosen: ChosenTcpConnection,
     pub(super) query: PipelinedQuery,
 }
 
@@ -51,7 +49,7 @@ impl TcpTransport {
         question: &Question,
         edns: bool,
         now: Instant,
-    ) -> Result<SentTcpQuery, (ChosenConnection, ExchangeStepError)> {
+    ) -> Result<SentTcpQuery, (ChosenTcpConnection, ExchangeStepError)> {
         let chosen = self.connections.choose(now, || self.open(DIAL_TIMEOUT));
         match chosen
             .connection
@@ -63,12 +61,9 @@ impl TcpTransport {
     }
 
     /// Records that a connection has delivered `response`, and returns whether it was reused.
-    pub(super) fn complete(&self, chosen: ChosenConnection, response: &Message) -> bool {
+    pub(super) fn complete(&self, chosen: ChosenTcpConnection, response: &Message) -> bool {
         let ChosenConnection { connection, reused } = chosen;
         connection.activity.keep_alive(response.tcp_keepalive());
-        if connection.responses() > 1 {
-            self.connections.record_reuse();
-        }
         self.connections.add(connection);
         self.connections.drop_surplus(Instant::now());
         reused
@@ -84,7 +79,7 @@ impl TcpTransport {
         round_trip: Option<RttEstimate>,
         deadline: ExchangeDeadline,
     ) -> Result<ExchangeResponse, ExchangeError> {
-        let mut lost = 0;
+        let mut repeats = 0;
         loop {
             let SentTcpQuery {
                 mut chosen,
@@ -92,7 +87,11 @@ impl TcpTransport {
             } = match self.resume_or_send(resumed.take(), question, edns) {
                 Ok(sent) => sent,
                 Err((chosen, error)) => {
-                    self.record_loss_or_fail(error, &chosen, &mut lost)?;
+                    self.connections
+                        .wait_to_repeat(&chosen, error, repeats, deadline)
+                        .await
+                        .map_err(|error| self.exchange_error(error, &chosen.connection))?;
+                    repeats += 1;
                     continue;
                 }
             };
@@ -109,13 +108,19 @@ impl TcpTransport {
             // The connection counts as busy for as long as the query exists.
             drop(query);
 
-            match result.and_then(|(id, octets)| parse_response(octets, question, id, edns)) {
+            let parsed = result.and_then(|(id, octets)| parse_response(octets, question, id, edns));
+            let error = match parsed {
                 Ok(message) => {
                     let reused = self.complete(chosen, &message);
                     return Ok(ExchangeResponse { message, reused });
                 }
-                Err(error) => self.record_loss_or_fail(error, &chosen, &mut lost)?,
-            }
+                Err(error) => error,
+            };
+            self.connections
+                .wait_to_repeat(&chosen, error, repeats, deadline)
+                .await
+                .map_err(|error| self.exchange_error(error, &chosen.connection))?;
+            repeats += 1;
         }
     }
 
@@ -125,33 +130,17 @@ impl TcpTransport {
         resumed: Option<Box<StartedStreamExchange>>,
         question: &Question,
         edns: bool,
-    ) -> Result<SentTcpQuery, (ChosenConnection, ExchangeStepError)> {
+    ) -> Result<SentTcpQuery, (ChosenTcpConnection, ExchangeStepError)> {
         match resumed.and_then(|exchange| exchange.query.into_tcp()) {
             Some(sent) => Ok(sent),
             None => self.send(question, edns, Instant::now()),
         }
     }
 
-    /// Counts one more `lost` connection if a query that failed on the `chosen` one may be sent again.
-    /// Otherwise, returns the error of the exchange.
-    fn record_loss_or_fail(
-        &self,
-        error: ExchangeStepError,
-        chosen: &ChosenConnection,
-        lost: &mut u32,
-    ) -> Result<(), ExchangeError> {
-        if *lost == MAX_CONNECTIONS_LOST || !may_retry(&error, chosen) {
-            return Err(self.exchange_error(error, &chosen.connection));
-        }
-        self.connections.record_lost_query(&chosen.connection);
-        *lost += 1;
-        Ok(())
-    }
-
     /// Like [`Self::await_past_others`], but also replaces the connection if it goes silent.
     async fn await_or_replace(
         &self,
-        chosen: &mut ChosenConnection,
+        chosen: &mut ChosenTcpConnection,
         pending: &mut PipelinedQuery,
         frame: impl Fn(u16) -> Vec<u8>,
         round_trip: Option<RttEstimate>,
@@ -161,17 +150,20 @@ impl TcpTransport {
         let silence = activity.silence_timeout(round_trip);
         let repeated = async {
             activity.wait_for_silence(sent, silence).await;
-            self.connections.remove_silent(silence, Instant::now());
+            if !self.connections.remove_silent(silence, Instant::now()) {
+                return None;
+            }
             let other = self
                 .connections
                 .choose(Instant::now(), || self.open(DIAL_TIMEOUT));
-            (other.connection.query(&frame).await, other)
+            let answer = self.query_copy(&other.connection, &frame).await?;
+            Some((answer, other))
         };
         let stall_timeout = stall_timeout(round_trip);
         tokio::select! {
             biased;
             result = self.await_past_others(chosen, pending, &frame, stall_timeout) => result,
-            (Ok(answer), other) = repeated => {
+            Some((answer, other)) = repeated => {
                 *chosen = other;
                 Ok(answer)
             }
@@ -182,7 +174,7 @@ impl TcpTransport {
     /// another one if it is held up. On return, `chosen` is the connection that delivered the response.
     async fn await_past_others(
         &self,
-        chosen: &mut ChosenConnection,
+        chosen: &mut ChosenTcpConnection,
         pending: &mut PipelinedQuery,
         frame: impl Fn(u16) -> Vec<u8>,
         stall_timeout: Duration,
@@ -201,7 +193,7 @@ impl TcpTransport {
             {
                 return tokio::select! {
                     Ok(answer) = pending.answer() => Ok(answer),
-                    Ok(answer) = other.connection.query(&frame) => {
+                    Some(answer) = self.query_copy(&other.connection, &frame) => {
                         *chosen = other;
                         Ok(answer)
                     }
@@ -213,6 +205,23 @@ impl TcpTransport {
             }
         }
         pending.answer().await
+    }
+
+    /// Sends a second copy of a pending query on `connection`, and waits for its response.
+    async fn query_copy(
+        &self,
+        connection: &Arc<PipelinedConnection>,
+        frame: &impl Fn(u16) -> Vec<u8>,
+    ) -> Option<(u16, Vec<u8>)> {
+        let error = match connection.send(frame) {
+            Ok(mut query) => match query.answer().await {
+                Ok(answer) => return Some(answer),
+                Err(error) => error,
+            },
+            Err(error) => error,
+        };
+        self.connections.record_failed_copy(connection, error).await;
+        None
     }
 
     /// Sends a probe on a new connection, and waits for any response until `deadline`. On success,
@@ -232,7 +241,7 @@ impl TcpTransport {
             .and_then(|(id, octets)| read_rcode(&octets, id));
         match result {
             Ok(rcode) => {
-                self.connections.add(connection.clone());
+                self.connections.add(Arc::clone(&connection));
                 self.connections.drop_surplus(Instant::now());
                 Ok(rcode)
             }
@@ -241,12 +250,12 @@ impl TcpTransport {
     }
 
     /// Starts establishing a new connection.
-    fn open(&self, step_timeout: Duration) -> PipelinedConnection {
+    fn open(&self, step_timeout: Duration) -> Arc<PipelinedConnection> {
         let dialer = self.dialer.clone();
         let dial = async move { dialer.dial(step_timeout).await };
         let (connection, driver) = PipelinedConnection::new(dial, self.connections.limits());
         self.spawner.run(driver);
-        connection
+        Arc::new(connection)
     }
 
     /// Encodes a query with its length prefix.
@@ -281,12 +290,6 @@ impl TcpTransport {
             cause: error.cause,
         }
     }
-}
-
-/// Returns whether a query that failed on the `chosen` connection may succeed on another one. A query that is
-/// lost on a new connection is not retried, unless the upstream has responded on it.
-fn may_retry(error: &ExchangeStepError, chosen: &ChosenConnection) -> bool {
-    error.is_connection_lost() && (chosen.reused || chosen.connection.responses() > 0)
 }
 
 /// Returns the time after which a query that is behind others counts as held up.

@@ -145,7 +145,10 @@ where
     let reading = Limited::new(body, MAX_MESSAGE).collect();
     // From here on the message is processed without waiting, so the reservation can be released.
     let (body, _reservation) = memory.read(length.unwrap_or(u16::MAX), reading).await;
-    let body = body.map_err(|error| http_error(error.to_string()))?;
+    let body = body.map_err(|error| match error.downcast_ref() {
+        Some(error) => super::request_error(error),
+        None => http_error(error.to_string()),
+    })?;
     Ok(body.to_bytes().into())
 }
 
