@@ -1,6 +1,8 @@
 //! Tests of client latency when upstreams over TCP or TLS stop responding, and of bursts of large
 //! answers.
 
+pub(crate) mod bursts;
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 

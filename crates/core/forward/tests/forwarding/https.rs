@@ -9,12 +9,14 @@ use portolan_proto::Query;
 use portolan_testkit::tls::TlsFront;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
+use tokio::time::Instant;
 use tokio_util::task::TaskTracker;
 
 use crate::connections::assert_connections_drain;
+use crate::connections::bursts::{assert_burst_is_answered, count_failures};
 use crate::encrypted::TlsFixture;
 use crate::hedging::{assert_slowest, latencies_at_50_qps};
-use crate::support::{ResolverFixture, question};
+use crate::support::{ResolverFixture, assert_faster, question};
 
 #[tokio::test(start_paused = true)]
 async fn the_age_header_is_subtracted_from_ttls() {
@@ -100,6 +102,35 @@ async fn queries_that_wait_for_a_stream_survive_the_loss_of_the_connection() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_burst_is_answered_although_the_server_closes_without_goaway() {
+    let choose_action = |number: usize| match number {
+        0..10 => StreamAction::Answer,
+        _ => StreamAction::Close,
+    };
+    let server = FakeDohServer::start("0", choose_action).await;
+    assert_burst_is_answered(&server.setup, "only", 100).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_burst_is_answered_although_the_server_sends_goaway_with_every_request() {
+    let server = FakeDohServer::start("0", |_| StreamAction::GoAwayAndAnswer).await;
+    for label in ["first", "second"] {
+        assert_burst_is_answered(&server.setup, label, 30).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_server_that_takes_no_request_is_given_up_at_once() {
+    let declining: fn(usize) -> StreamAction = |_| StreamAction::GoAway;
+    for choose_action in [declining, |_| StreamAction::Close] {
+        let server = FakeDohServer::start("0", choose_action).await;
+        let started = Instant::now();
+        assert_eq!(count_failures(&server.setup, "only", 30).await, 30);
+        assert_faster(started, 400);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_query_outlives_a_reload() {
     let server = FakeDohServer::start("0", |_| StreamAction::Answer).await;
     assert_connections_drain(server.setup).await;
@@ -133,6 +164,8 @@ enum StreamAction {
     Refuse,
     /// Send GOAWAY, rejecting this request and all later ones.
     GoAway,
+    /// Send GOAWAY, rejecting all later requests, and then answer this one.
+    GoAwayAndAnswer,
 }
 
 /// A fake DNS-over-HTTPS server with a minimal HTTP/2 implementation, and a resolver that forwards
@@ -191,11 +224,12 @@ async fn serve(
     age: &str,
     choose_action: fn(usize) -> StreamAction,
 ) -> std::io::Result<()> {
+    stream.set_nodelay(true)?;
     stream.read_exact(&mut [0; 24]).await?;
     stream.write_all(&frame(SETTINGS, 0, 0, &[])).await?;
     let mut bodies: HashMap<u32, Vec<u8>> = HashMap::new();
     let mut number = 0;
-    let mut last = None;
+    let mut has_gone_away = false;
     loop {
         let mut head = [0; 9];
         stream.read_exact(&mut head).await?;
@@ -210,7 +244,7 @@ async fn serve(
             continue;
         }
         bodies.entry(id).or_default().extend(payload);
-        if flags & 1 == 0 || last.is_some() {
+        if flags & 1 == 0 || has_gone_away {
             continue;
         }
         let out = match choose_action(number) {
@@ -220,13 +254,20 @@ async fn serve(
                 [limit, response_frames(id, &bodies[&id], age)].concat()
             }
             StreamAction::Ignore => Vec::new(),
-            StreamAction::Close => return Ok(()),
+            StreamAction::Close => {
+                // Unread requests would turn the close into a reset, which may overtake the answers.
+                stream.shutdown().await?;
+                tokio::io::copy(&mut stream, &mut tokio::io::sink()).await?;
+                return Ok(());
+            }
             StreamAction::Refuse => frame(RST_STREAM, 0, id, &[0, 0, 0, 7]),
             StreamAction::GoAway => {
-                let before = id - 2;
-                last = Some(before);
-                let named = [before.to_be_bytes(), [0; 4]].concat();
-                frame(GOAWAY, 0, 0, &named)
+                has_gone_away = true;
+                goaway_frame(id.saturating_sub(2))
+            }
+            StreamAction::GoAwayAndAnswer => {
+                has_gone_away = true;
+                [goaway_frame(id), response_frames(id, &bodies[&id], age)].concat()
             }
         };
         stream.write_all(&out).await?;
@@ -251,6 +292,11 @@ fn response_frames(id: u32, query: &[u8], age: &str) -> Vec<u8> {
         frame(DATA, 1, id, &message),
     ]
     .concat()
+}
+
+/// Builds a GOAWAY frame that accepts the streams up to `last`.
+fn goaway_frame(last: u32) -> Vec<u8> {
+    frame(GOAWAY, 0, 0, &[last.to_be_bytes(), [0; 4]].concat())
 }
 
 fn frame(kind: u8, flags: u8, id: u32, payload: &[u8]) -> Vec<u8> {
