@@ -43,6 +43,24 @@ fn all_lines_of_rewrite_are_one_step() -> anyhow::Result<()> {
 }
 
 #[test]
+fn the_template_that_answers_is_named() -> anyhow::Result<()> {
+    let corefile = ".:@dns {\nhealth 127.0.0.1:@health\n\
+                    template IN A one.example\n\
+                    template IN A two.example {\nanswer \"{{ .Name }} 60 IN A 192.0.2.2\"\n}\n\
+                    template IN A three.example\n}";
+    let server = TestServer::start_with(corefile, |launch, _| launch)?;
+    let explanation = api_get(&server, "explain?name=two.example")?;
+    ensure!(
+        explanation["steps"][0]["written"] == "Corefile:4",
+        "{explanation}"
+    );
+    let text = explanation.to_string();
+    ensure!(text.contains("template (Corefile:4)"), "{text}");
+    ensure!(!text.contains("Corefile:3"), "{text}");
+    Ok(())
+}
+
+#[test]
 fn a_cause_refers_to_the_rewritten_name() -> anyhow::Result<()> {
     let engine = EngineFixture::start()?;
     engine.run("web", "web.home.arpa");

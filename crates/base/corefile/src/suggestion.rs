@@ -7,9 +7,9 @@ pub fn suggestion<'c>(word: &str, candidates: impl IntoIterator<Item = &'c str>)
     if word.len() > MAX_SUGGESTED {
         return String::new();
     }
-    let lower = word.to_lowercase().replace('-', "_");
-    let distance =
-        |candidate: &str| strsim::damerau_levenshtein(&lower, &candidate.replace('-', "_"));
+    let normalize = |text: &str| text.to_lowercase().replace('-', "_");
+    let word = normalize(word);
+    let distance = |candidate: &str| strsim::damerau_levenshtein(&word, &normalize(candidate));
     candidates
         .into_iter()
         .map(|candidate| (distance(candidate), candidate))

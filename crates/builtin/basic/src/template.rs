@@ -2,6 +2,7 @@
 
 mod data;
 mod setup;
+mod unknown_fields;
 
 use std::sync::Arc;
 
@@ -10,7 +11,8 @@ use portolan_corefile::position::Located;
 use portolan_corefile::zone::list;
 use portolan_gotemplate::{Template as GoTemplate, TemplateValue};
 use portolan_proto::{
-    Class, DecodedReply, ExtendedDnsError, Flags, Name, Query, Rcode, ReplyRecord, Rtype, Section,
+    Class, DecodedReply, ExtendedDnsError, Flags, Name, Qname, Query, Rcode, ReplyRecord, Rtype,
+    Section,
 };
 use portolan_server::{DnsRequest, QueryStage, QueryStageResult, RuleIndex};
 use portolan_zone::read_record;
@@ -162,34 +164,40 @@ impl TemplateStage {
     /// Returns the first template that does not pass the query on, with the fields that it reads.
     fn find(&self, query: &Query<'_>) -> Option<(&Template, &[DataField])> {
         let position = self.index.first(&query.qname, None, |position| {
-            self.templates[position].handles(query)
+            self.templates[position].handles_in_zone(&query.qname, query.qtype, query.qclass)
         })?;
         Some((self.templates.get(position)?, self.fields.get(position)?))
     }
 }
 
 impl Template {
-    /// Returns whether the template answers or fails a query for a name within its zones.
-    fn handles(&self, query: &Query<'_>) -> bool {
-        let is_other_type = self.rtype.is_some_and(|qtype| qtype != query.qtype);
-        if self.class.is_some_and(|class| class != query.qclass)
-            || (is_other_type && !self.answers_any(query))
+    /// Returns whether the template answers or fails a query, instead of passing it on.
+    pub fn handles(&self, qname: &Qname, qtype: Rtype, qclass: Class) -> bool {
+        self.zones.iter().any(|zone| qname.is_within(zone))
+            && self.handles_in_zone(qname, qtype, qclass)
+    }
+
+    /// Like [`Self::handles`], for a name that is known to be within its zones.
+    fn handles_in_zone(&self, qname: &Qname, qtype: Rtype, qclass: Class) -> bool {
+        let is_other_type = self.rtype.is_some_and(|rtype| rtype != qtype);
+        if self.class.is_some_and(|class| class != qclass)
+            || (is_other_type && !self.answers_any(qtype))
         {
             return false;
         }
         let mut zones = self.fallthrough.iter().flat_map(|it| &it.zones);
-        let falls_through = is_other_type || zones.any(|zone| query.qname.is_within(zone));
+        let falls_through = is_other_type || zones.any(|zone| qname.is_within(zone));
         if self.patterns.is_empty() || !falls_through {
             return true;
         }
-        let name = query.qname.to_text();
+        let name = qname.to_text();
         self.patterns.iter().any(|pattern| pattern.is_match(&name))
     }
 
-    /// Returns whether `query` is of type ANY and the template has records for it. A template that
+    /// Returns whether `qtype` is ANY and the template has records for it. A template that
     /// only denies its own type says nothing about the others.
-    fn answers_any(&self, query: &Query<'_>) -> bool {
-        query.qtype == Rtype::ANY
+    fn answers_any(&self, qtype: Rtype) -> bool {
+        qtype == Rtype::ANY
             && self
                 .records
                 .iter()

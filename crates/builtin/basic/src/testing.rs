@@ -3,7 +3,7 @@
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 
-use portolan_corefile::diagnostic::Diagnostics;
+use portolan_corefile::diagnostic::{ConfigWarning, Diagnostics};
 use portolan_corefile::lexer::lex;
 use portolan_corefile::position::SourcePosition;
 use portolan_corefile::scope::ServerBlockSetup;
@@ -64,7 +64,14 @@ pub(crate) fn request<'a>(query: &'a Query<'a>) -> DnsRequest<'a> {
 /// Parses directives as the content of a block for the root zone. Each is on one line, with ` ; `
 /// between its properties. Panics if one is invalid.
 pub(crate) fn parse(text: &str) -> BasicDirectives {
-    try_parse(text).unwrap_or_else(|errors| panic!("{text}\n{errors}"))
+    let (parsed, _) = try_parse(text).unwrap_or_else(|errors| panic!("{text}\n{errors}"));
+    parsed
+}
+
+/// Returns the warnings about directives that are written as for [`parse`].
+pub(crate) fn warnings(text: &str) -> Vec<String> {
+    let (_, warnings) = try_parse(text).unwrap_or_else(|errors| panic!("{text}\n{errors}"));
+    warnings.iter().map(ToString::to_string).collect()
 }
 
 /// Checks that directives, written as for [`parse`], are refused with `fragment` in the errors.
@@ -76,7 +83,7 @@ pub(crate) fn assert_refused(text: &str, fragment: &str) {
     );
 }
 
-fn try_parse(text: &str) -> Result<BasicDirectives, String> {
+fn try_parse(text: &str) -> Result<(BasicDirectives, Vec<ConfigWarning>), String> {
     let mut sink = Diagnostics::default();
     let position = SourcePosition::start_of("Corefile");
     let mut words =
@@ -116,7 +123,5 @@ fn try_parse(text: &str) -> Result<BasicDirectives, String> {
     ] {
         parsed.read(group, &mut setup);
     }
-    sink.finish(parsed)
-        .map(|(parsed, _)| parsed)
-        .map_err(|errors| errors.to_string())
+    sink.finish(parsed).map_err(|errors| errors.to_string())
 }

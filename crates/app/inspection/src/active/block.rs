@@ -4,13 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use portolan_authority::active_zones::{ActiveZone, ActiveZones};
+use portolan_basic::template::Template;
 use portolan_config::{Located, PluginDirectives, ServerBlock, SourcePosition};
 use portolan_corefile::source::LocalDataKind;
 use portolan_forward::{ForwardConfig, Resolver};
 use portolan_problems::Problem;
-use portolan_proto::{Name, Opcode, Rtype};
+use portolan_proto::{Class, Name, Opcode, Qname, Rtype};
 use portolan_server::tsig::TsigRequirement;
-use portolan_server::{LocalRecordLayer, RuntimeServerBlock};
+use portolan_server::{LocalRecordLayer, QueryTrace, RuntimeServerBlock};
 use portolan_table::TableLayerId;
 
 use super::directive::DirectiveKind;
@@ -59,6 +60,8 @@ pub struct ActiveServerBlock {
     stanza_locations: Vec<String>,
     /// The first name and the location of each pool.
     pool_locations: Vec<(Name, String)>,
+    /// The `template` directives, in the order in which they are tried.
+    templates: Vec<Located<Template>>,
     /// The upstreams and the cache, or `None` if the block does not forward.
     pub resolver: Option<Resolver>,
     /// The `forward` directives into which other lines were merged, by their index.
@@ -109,6 +112,7 @@ impl ActiveServerBlock {
                 .chain(rewrites.iter().flat_map(NameRewrites::targets))
                 .collect(),
             rewrites,
+            templates: block.basic.template.clone(),
             problems: problems::for_block(block, &stages),
             zone: zone.cloned().unwrap_or_else(Name::root),
             key_zones: block.zones().cloned().collect(),
@@ -275,6 +279,19 @@ impl ActiveServerBlock {
             .iter()
             .find(|(name, _)| name.to_string().trim_end_matches('.') == pool)
             .map(|(_, written)| written.clone())
+    }
+
+    /// Returns the location of the directive with this name that answers a query, if it is a `template`.
+    /// All templates of a block are one stage in the trace.
+    pub(crate) fn answering_location(&self, directive: &str, trace: &QueryTrace) -> Option<String> {
+        if DirectiveKind::from_name(directive) != DirectiveKind::Template {
+            return None;
+        }
+        let qname = Qname::from(&trace.effective_name);
+        self.templates
+            .iter()
+            .find(|template| template.handles(&qname, trace.effective_type, Class::IN))
+            .map(|template| format_location(&template.position))
     }
 
     /// Returns the location of the first directive with this name.

@@ -7,6 +7,8 @@ use portolan_corefile::source::LocalDataKind;
 pub enum DirectiveKind {
     /// A directive that answers from local data.
     Source(LocalDataKind),
+    /// `template`.
+    Template,
     /// `dnssec`.
     Dnssec,
     /// `dns64`.
@@ -26,6 +28,7 @@ impl DirectiveKind {
     /// themselves to their server block, so they are `Other` here.
     pub fn from_name(name: &str) -> Self {
         match name {
+            "template" => Self::Template,
             "dnssec" => Self::Dnssec,
             "dns64" => Self::Dns64,
             "cache" => Self::Cache,

@@ -103,7 +103,8 @@ pub(crate) fn steps(collected: &CollectedQueryFacts, trace: &QueryTrace) -> Vec<
                     "looks up A records and translates them to AAAA".to_owned(),
                 )
             }
-            // Repeated lines of such a directive form a single step.
+            // Repeated lines of such a directive form a single step, with the one that answers or else all.
+            _ if is_repeated && block.answering_location(name, trace).is_some() => continue,
             _ if is_repeated && let Some(step) = steps.last_mut() => {
                 step.written = step
                     .written
@@ -130,7 +131,9 @@ pub(crate) fn steps(collected: &CollectedQueryFacts, trace: &QueryTrace) -> Vec<
         };
         let location = match kind {
             QueryStepKind::Forward => block.forward_location(stanza - 1, &trace.effective_name),
-            _ => pool_location(collected, block, name),
+            _ => block
+                .answering_location(name, trace)
+                .or_else(|| pool_location(collected, block, name)),
         };
         steps.push(ExplanationStep {
             step: (*name).to_owned(),
@@ -164,7 +167,9 @@ impl QueryStepKind {
             DirectiveKind::Forward => Self::Forward,
             DirectiveKind::Dns64 => Self::Dns64,
             DirectiveKind::Whoami => Self::Last,
-            DirectiveKind::Source(_) | DirectiveKind::Other => Self::Other,
+            DirectiveKind::Source(_) | DirectiveKind::Template | DirectiveKind::Other => {
+                Self::Other
+            }
         }
     }
 }
@@ -457,7 +462,11 @@ fn forward_summary(trace: &QueryTrace, number: usize, is_over: bool) -> QuerySte
 /// Lists the upstreams in the order in which they are tried, one per line.
 fn upstreams(upstreams: &[UpstreamStatus]) -> String {
     let lines = upstreams.iter().enumerate().map(|(index, upstream)| {
-        let order = if index == 0 { "" } else { "then " };
+        let order = match (upstream.is_backup, index) {
+            (true, _) => "as a backup ",
+            (false, 0) => "",
+            (false, _) => "then ",
+        };
         format!("{order}{}, {}", upstream.address, describe_state(upstream))
     });
     lines.collect::<Vec<_>>().join("\n")

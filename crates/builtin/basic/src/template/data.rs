@@ -9,6 +9,9 @@ use regex::{Captures, Match};
 
 use crate::pattern::ComparableRegex;
 
+const QUESTION_NAME: &str = "Name";
+const MESSAGE_ID: &str = "Id";
+
 /// A field of the data.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum DataField {
@@ -70,6 +73,25 @@ impl DataField {
             Self::Remote => "Remote",
         }
     }
+
+    /// Returns the names of the fields within this one, in a template with these `patterns`.
+    pub(super) fn subfields(self, patterns: &[ComparableRegex]) -> Vec<&str> {
+        match self {
+            Self::Group => patterns
+                .iter()
+                .flat_map(|pattern| pattern.capture_names().flatten())
+                .collect(),
+            Self::Question => vec![QUESTION_NAME],
+            Self::Message => vec![MESSAGE_ID],
+            Self::Zone
+            | Self::Name
+            | Self::Class
+            | Self::Type
+            | Self::Match
+            | Self::Meta
+            | Self::Remote => Vec::new(),
+        }
+    }
 }
 
 impl NameMatch<'_> {
@@ -117,8 +139,8 @@ impl QueryData<'_> {
             DataField::Group => {
                 TemplateValue::map(self.found.by_number_and_name().into_iter().collect())?
             }
-            DataField::Question => single("Name", original_case_name(query).into())?,
-            DataField::Message => single("Id", i64::from(query.id).into())?,
+            DataField::Question => single(QUESTION_NAME, original_case_name(query).into())?,
+            DataField::Message => single(MESSAGE_ID, i64::from(query.id).into())?,
             DataField::Meta => single("view/name", self.view.into())?,
             DataField::Remote => self.request.client.ip().to_canonical().to_string().into(),
         })

@@ -15,7 +15,7 @@ use portolan_corefile::{mnemonic, pattern};
 use portolan_gotemplate::Template as GoTemplate;
 use portolan_proto::{Class, ExtendedDnsError, Rcode, Rtype, Section};
 
-use super::{RecordTemplate, Template};
+use super::{RecordTemplate, Template, unknown_fields};
 use crate::pattern::ComparableRegex;
 
 pub(crate) const FORM: DirectiveSyntax = DirectiveSyntax::new("template CLASS TYPE [ZONES...]")
@@ -48,9 +48,16 @@ pub(crate) fn setup(
         let Some(mut template) = scope.sink.ok_or_record(arguments) else {
             continue;
         };
+        let mut record_tokens = Vec::new();
         scope.properties(directive, |words, scope| {
-            read_property(words, scope, &mut template)
+            read_property(words, scope, &mut template, &mut record_tokens)
         });
+        // A record may use the groups of a later `match`.
+        for (record, token) in template.records.iter().zip(&record_tokens) {
+            if let Some(warning) = unknown_fields::warning(&template, record) {
+                scope.warn_at(token, warning);
+            }
+        }
         templates.push(Located::new(template, &directive.name.position));
     }
     templates
@@ -90,6 +97,7 @@ fn read_property(
     words: &mut ArgumentCursor<'_>,
     scope: &mut DirectiveParseContext<'_>,
     template: &mut Template,
+    record_tokens: &mut Vec<Token>,
 ) -> Result<(), ConfigError> {
     let section = match words.current().text.as_str() {
         "answer" => Section::Answer,
@@ -141,6 +149,7 @@ fn read_property(
             text: token.text.clone(),
             compiled: Arc::new(compile_record(words, scope, token)?),
         });
+        record_tokens.push(token.clone());
     }
     Ok(())
 }

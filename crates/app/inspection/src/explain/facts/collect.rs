@@ -187,7 +187,11 @@ impl QueryFactCollector<'_> {
         let trace = self.trace;
         let config_ref = |name: &str| ConfigDirectiveRef {
             name: name.to_owned(),
-            written: self.block.and_then(|block| block.directive_location(name)),
+            written: self.block.and_then(|block| {
+                block
+                    .answering_location(name, trace)
+                    .or_else(|| block.directive_location(name))
+            }),
         };
         RoutingFacts {
             block: trace.zone.as_ref().map(|zone| ConfigDirectiveRef {
@@ -265,6 +269,8 @@ impl QueryFactCollector<'_> {
                 .map(|upstream| UpstreamFacts {
                     address: upstream.address.clone(),
                     failure: failure(upstream),
+                    failure_code: upstream.failure_code,
+                    is_backup: upstream.is_backup,
                 })
                 .collect(),
             forward: self
