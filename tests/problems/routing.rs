@@ -22,7 +22,7 @@ fn an_unreachable_directive_is_a_problem_until_the_remedy_is_applied() -> anyhow
     for (broken, title, remedy, fixed) in [
         (
             "hosts /dev/null\nforward . UPSTREAM",
-            "Address queries do not reach forward at Corefile:5:1.",
+            "Most queries do not reach forward at Corefile:5:1.",
             "Add fallthrough to hosts at Corefile:4:1, or remove forward.",
             "hosts /dev/null {\nfallthrough\n}\nforward . UPSTREAM",
         ),

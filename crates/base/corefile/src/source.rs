@@ -53,6 +53,8 @@ pub struct SourceTraits {
     pub takes_all_reverse_queries: bool,
     /// Whether its names are those of services, and not of the hosts that they point to.
     pub names_services: bool,
+    /// Whether it can leave a name to the upstreams, even if other sources have no `fallthrough`.
+    pub keeps_names_public: bool,
     /// Its line in `portolan check`, in place of one that describes its `fallthrough`.
     pub note: Option<&'static str>,
     /// The environment variable with which people turn it on. Setting that without the directive causes a warning.
@@ -90,6 +92,7 @@ impl SourceTraits {
         falls_through_if_followed: false,
         takes_all_reverse_queries: false,
         names_services: true,
+        keeps_names_public: false,
         note: None,
         enabling_variable: None,
     };

@@ -29,6 +29,7 @@ impl NameSource for CustomRecordsSettings {
     const TRAITS: &'static SourceTraits = &SourceTraits {
         place: SourcePlace::BeforeZones,
         names_services: false,
+        keeps_names_public: true,
         note: Some("answers with the records of 'portolan record'; other names fall through"),
         ..SourceTraits::USUAL
     };

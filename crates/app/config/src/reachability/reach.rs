@@ -25,6 +25,12 @@ use crate::directive::{DirectiveOccurrence, ServerBlock};
 /// with sample query names.
 const MAX_SAMPLED: usize = 500;
 
+/// The queries that pass a zone without `fallthrough`.
+const ZONE_LOOKUPS: &str = "CNAME targets and delegations of a local zone";
+
+/// The queries that pass a source of names without `fallthrough`, if a record says so.
+const PUBLIC_NAMES: &str = "names that are kept public";
+
 /// A model of how far queries get through the stages of a server block.
 pub(super) struct StageReachabilityModel<'a> {
     block: &'a ServerBlock,
@@ -145,35 +151,47 @@ impl<'a> StageReachabilityModel<'a> {
             self.blockers(name)
                 .any(|source| source.kind.answers_as_zone())
         };
-        let chase_only = || {
-            reached(
-                name,
-                position,
-                format!("CNAME targets and delegations of a local zone only: {held}"),
-            )
-        };
-        if taken.iter().all(is_in_zone) {
-            return chase_only();
-        }
-        let remedy =
-            self.fallthrough_remedy(name, taken.iter().find(|it| !is_in_zone(it)).copied());
-        if taken.iter().any(|name| self.passes_as_reverse(name)) {
-            let is_intended = taken.iter().all(|name| is_reverse(name));
-            return StageReachability {
-                remedy: (!is_intended).then_some(remedy),
-                ..reached(
-                    name,
-                    position,
-                    format!("reverse (PTR) queries only: {held}"),
-                )
-            };
-        }
         let is_held_only_by_zones = |name: &&Name| {
             self.blockers(name)
                 .all(|source| source.kind.answers_as_zone())
         };
+        let only = |queries: &str| reached(name, position, format!("{queries} only: {held}"));
+        if taken.iter().all(is_in_zone) {
+            return only(ZONE_LOOKUPS);
+        }
+
+        // A name that is kept public needs no `fallthrough`, but it must not be in a zone.
+        let gets_public_names = taken
+            .iter()
+            .any(|name| !is_in_zone(name) && self.may_be_kept_public(name));
+        let with_public_names = |queries: &str| {
+            if gets_public_names {
+                only(&format!("{PUBLIC_NAMES}, and {queries}"))
+            } else {
+                only(queries)
+            }
+        };
+        let blockers = self.list_blockers(taken.iter().find(|it| !is_in_zone(it)).copied());
+        let remedy = if gets_public_names {
+            format!("Add fallthrough to {blockers}.")
+        } else {
+            format!("Add fallthrough to {blockers}, or remove {name}.")
+        };
+        if taken.iter().any(|name| self.passes_as_reverse(name)) {
+            let is_intended = taken.iter().all(|name| is_reverse(name));
+            return StageReachability {
+                remedy: (!is_intended).then_some(remedy),
+                ..with_public_names("reverse (PTR) queries")
+            };
+        }
         if taken.iter().any(is_held_only_by_zones) {
-            return chase_only();
+            return with_public_names(ZONE_LOOKUPS);
+        }
+        if gets_public_names {
+            return StageReachability {
+                remedy: Some(remedy),
+                ..with_public_names("CNAME targets")
+            };
         }
         never_reached(stage, held, remedy)
     }
@@ -389,16 +407,21 @@ impl<'a> StageReachabilityModel<'a> {
             .all(|source| !source.holds_back(&qname, Rtype::PTR))
     }
 
-    fn fallthrough_remedy(&self, directive: &str, name: Option<&Name>) -> String {
+    /// Returns whether a source can leave `name`, or one below it, to the upstreams.
+    fn may_be_kept_public(&self, name: &Name) -> bool {
+        self.sources.iter().any(|source| {
+            source.kind.has(|traits| traits.keeps_names_public) && covers(source, name)
+        })
+    }
+
+    /// Lists the [blockers](Self::blockers) of `name` for a remedy.
+    fn list_blockers(&self, name: Option<&Name>) -> String {
         let locations: Vec<String> = name
             .into_iter()
             .flat_map(|name| self.blockers(name))
             .map(|blocker| format!("{} at {}", blocker.name, blocker.position))
             .collect();
-        format!(
-            "Add fallthrough to {}, or remove {directive}.",
-            locations.join(" and to ")
-        )
+        locations.join(" and to ")
     }
 }
 

@@ -71,7 +71,7 @@ fn unreachable_directive(stage: &StageReachability, loses_public_names: bool) ->
     let remedy = stage.remedy.as_ref()?;
     let (title, detail) = if stage.reached {
         (
-            format!("Address queries do not reach {name} at {position}."),
+            format!("Most queries do not reach {name} at {position}."),
             format!("It gets {note}."),
         )
     } else {

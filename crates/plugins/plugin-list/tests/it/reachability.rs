@@ -268,6 +268,34 @@ fn the_warning_names_the_blocking_stage() {
 }
 
 #[test]
+fn names_that_are_kept_public_reach_a_forward_without_fallthrough() {
+    for (source, queries, remedy) in [
+        (
+            "docker-cluster",
+            "names that are kept public, and CNAME targets only",
+            Some("Add fallthrough to docker-cluster at Corefile:2:2."),
+        ),
+        (
+            "hosts x",
+            "names that are kept public, and reverse (PTR) queries only",
+            Some("Add fallthrough to hosts at Corefile:2:2."),
+        ),
+        (
+            "file db",
+            "CNAME targets and delegations of a local zone only",
+            None,
+        ),
+    ] {
+        let text = format!("a.org {{\n {source}\n custom-records\n forward . 192.0.2.1\n}}");
+        let stages = load(&text).config.blocks[0].stages();
+        let forward = stages.last().expect("forward");
+        assert!(forward.reached, "{forward:?}");
+        assert!(forward.note.starts_with(queries), "{forward:?}");
+        assert_eq!(forward.remedy.as_deref(), remedy);
+    }
+}
+
+#[test]
 fn other_blocks_templates_and_rewrites_are_taken_into_account() {
     let dead = ". { bind 127.0.0.1\n forward a.org 192.0.2.1\n }\n";
     for (text, expected) in [
