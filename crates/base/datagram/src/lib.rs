@@ -24,4 +24,4 @@ mod send;
 pub use control::{LocalAddress, SendControlMessages};
 pub use receive::{DatagramBatchReceiver, MAX_RECEIVE_BATCH, ReceivedDatagram};
 pub use scheduling::request_short_time_slice;
-pub use send::{DatagramBatchSender, MAX_SEND_BATCH, send_one};
+pub use send::{DatagramBatchSender, MAX_SEND_BATCH, send_one, unsent_octets};

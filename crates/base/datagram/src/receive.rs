@@ -265,7 +265,7 @@ mod tests {
             local: Some(local),
             segment: 0,
         };
-        assert!(send_one(&server, b"one", &query.peer, control));
+        send_one(&server, b"one", &query.peer, control).unwrap();
         let many = [&b"two"[..], b"three"].map(|text| (text, query.peer));
         let sent = DatagramBatchSender::new().send(&server, many.into_iter(), control);
         assert_eq!(sent, Ok(2));
@@ -292,7 +292,7 @@ mod tests {
             local: query.local,
             segment: 0,
         };
-        assert!(send_one(&server, b"response", &query.peer, control));
+        send_one(&server, b"response", &query.peer, control).unwrap();
         assert_eq!(client.recv(&mut [0; 100]).unwrap(), 8);
     }
 

@@ -79,13 +79,17 @@ impl<P: SockaddrLike + Copy> Default for DatagramBatchSender<P> {
     }
 }
 
-/// Sends one datagram without blocking. Returns whether the kernel accepted it.
+/// Sends one datagram without blocking.
+///
+/// # Errors
+///
+/// Fails if the kernel rejects it.
 pub fn send_one<P: SockaddrLike>(
     socket: &UdpSocket,
     octets: &[u8],
     peer: &P,
     control: SendControlMessages,
-) -> bool {
+) -> Result<(), Errno> {
     let control = control.write();
     let mut part = part(octets);
     let header = header(&mut part, peer, control.as_slice());
@@ -93,7 +97,22 @@ pub fn send_one<P: SockaddrLike>(
     // SAFETY: invariant 1. The header points to `part`, `control` and data that this function
     // borrows.
     let sent = unsafe { libc::sendmsg(socket.as_raw_fd(), &raw const header, FLAGS) };
-    sent >= 0
+    Errno::result(sent).map(drop)
+}
+
+/// Returns how many octets of the socket's send buffer are in use (`SIOCOUTQ`, udp(7)). That includes
+/// the kernel's bookkeeping for each datagram.
+///
+/// # Errors
+///
+/// Fails if a sandbox forbids the request.
+pub fn unsent_octets(socket: &UdpSocket) -> Result<usize, Errno> {
+    let mut octets: libc::c_int = 0;
+    #[expect(unsafe_code, reason = "no library has a safe wrapper")]
+    // SAFETY: invariant 2. For this request, the kernel writes one `int`.
+    let result = unsafe { libc::ioctl(socket.as_raw_fd(), libc::TIOCOUTQ, &raw mut octets) };
+    Errno::result(result)?;
+    Ok(usize::try_from(octets).unwrap_or_default())
 }
 
 fn part(octets: &[u8]) -> libc::iovec {

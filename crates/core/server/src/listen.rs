@@ -17,6 +17,7 @@ pub(crate) mod proxyproto;
 pub(crate) mod quic;
 pub(crate) mod responder;
 pub(crate) mod rrl;
+pub(crate) mod sender;
 pub(crate) mod settings;
 pub(crate) mod tcp;
 pub mod timeouts;

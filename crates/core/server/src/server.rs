@@ -23,6 +23,7 @@ use crate::listen::connection::ListenerContext;
 use crate::listen::connections::ConnectionRegistry;
 use crate::listen::gate::ServingGate;
 use crate::listen::handshakes::HandshakeLimiter;
+use crate::listen::sender::UdpSenders;
 use crate::listen::udp::UdpWorker;
 use crate::listen::{problems, quic, tcp};
 use crate::local::rotation::RoundRobinCounters;
@@ -338,9 +339,11 @@ impl Server {
             }
             (udp, Vec::new())
         } else {
+            let mut senders = UdpSenders::new(&context);
             let start = |(index, socket)| {
                 let started = self.start_worker(
                     &context,
+                    &mut senders,
                     index,
                     socket,
                     is_udp_inherited,
@@ -382,6 +385,7 @@ impl Server {
     fn start_worker(
         &self,
         context: &ListenerContext,
+        senders: &mut UdpSenders,
         index: usize,
         socket: UdpSocket,
         is_inherited: bool,
@@ -399,6 +403,7 @@ impl Server {
             bound,
             segments: routing.load().sockets().segmentation,
             socket: Arc::clone(&socket),
+            sender: senders.sender_of(&socket)?,
             routing: Arc::clone(routing),
             shared: Arc::clone(&self.shared),
             queries: Arc::clone(&self.queries),

@@ -54,6 +54,10 @@ pub(crate) struct ListenerSockets {
 /// The maximum number of connections waiting to be accepted.
 const BACKLOG: i32 = 512;
 
+/// The default size to request for a send buffer, in octets. It is the most that the usual
+/// `net.core.wmem_max` allows.
+const DEFAULT_SEND_BUFFER: usize = 212_992;
+
 /// The read timeout of a UDP worker's socket, after which the worker cleans up and goes to sleep.
 const UDP_READ_TIMEOUT: Duration = Duration::from_millis(100);
 
@@ -143,9 +147,7 @@ impl ListenAddr {
         let socket = self.open(Transport::Udp, shared)?;
         // The kernel silently caps the requested size.
         drop(socket.set_recv_buffer_size(options.receive_buffer_or_default()));
-        if let Some(octets) = options.send_buffer {
-            drop(socket.set_send_buffer_size(octets));
-        }
+        drop(set_send_buffer(&socket, options.send_buffer));
         socket
             .set_reuse_port(true)
             .map_err(|source| self.error(Transport::Udp, source))?;
@@ -255,6 +257,18 @@ pub(super) fn prepare_udp(socket: &Socket, ip: IpAddr) -> io::Result<()> {
     Ok(())
 }
 
+/// Requests the `configured` size for the send buffer, or else the default unless the socket has more.
+pub(super) fn set_send_buffer(socket: &Socket, configured: Option<usize>) -> io::Result<()> {
+    if let Some(octets) = configured {
+        return socket.set_send_buffer_size(octets);
+    }
+    // The kernel doubles the requested size.
+    if socket.send_buffer_size()? < 2 * DEFAULT_SEND_BUFFER {
+        socket.set_send_buffer_size(DEFAULT_SEND_BUFFER)?;
+    }
+    Ok(())
+}
+
 /// Returns whether the error means that the host has no IPv6.
 fn is_ipv6_unavailable(error: &io::Error) -> bool {
     matches!(
@@ -341,6 +355,20 @@ mod tests {
         }
         let sockets = free_addr().bind(SocketOptions::default(), 2, true).unwrap();
         assert_eq!(sockets.udp.len(), 2);
+    }
+
+    #[test]
+    fn the_default_never_shrinks_a_send_buffer() {
+        for requested in [30_000, 1 << 20] {
+            let socket = Socket::new(Domain::IPV4, Type::DGRAM, None).unwrap();
+            socket.set_send_buffer_size(requested).unwrap();
+            let before = socket.send_buffer_size().unwrap();
+
+            set_send_buffer(&socket, None).unwrap();
+
+            let expected = before.max(2 * DEFAULT_SEND_BUFFER);
+            assert_eq!(socket.send_buffer_size().unwrap(), expected);
+        }
     }
 
     /// Reads and counts the datagrams queued on a socket.

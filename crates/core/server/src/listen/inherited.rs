@@ -11,7 +11,7 @@ use std::num::NonZeroUsize;
 use portolan_corefile::key::ServerBlockScheme;
 use socket2::SockRef;
 
-use crate::listen::address::{ListenerSockets, prepare_udp};
+use crate::listen::address::{ListenerSockets, prepare_udp, set_send_buffer};
 use crate::multisocket::SocketOptions;
 use crate::{BindError, ListenAddr, Transport};
 
@@ -156,9 +156,7 @@ fn duplicate_udp(
     if let Some(octets) = options.receive_buffer {
         shared.set_recv_buffer_size(octets)?;
     }
-    if let Some(octets) = options.send_buffer {
-        shared.set_send_buffer_size(octets)?;
-    }
+    set_send_buffer(&shared, options.send_buffer)?;
     socket.try_clone()
 }
 

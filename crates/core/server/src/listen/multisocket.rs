@@ -27,7 +27,8 @@ pub struct SocketOptions {
     pub count: Option<NonZeroUsize>,
     /// The receive buffer size to request for each socket, in octets. Default 4 MiB.
     pub receive_buffer: Option<usize>,
-    /// The send buffer size to request for each socket, in octets. Defaults to the kernel's.
+    /// The send buffer size to request for each socket, in octets. Default 208 KiB, unless the
+    /// socket has more.
     pub send_buffer: Option<usize>,
     /// Whether the kernel may coalesce received datagrams and segment sent ones (UDP GRO and GSO).
     /// Default on.

@@ -1,7 +1,7 @@
 //! The problems that listeners report to the operator.
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use portolan_problems::{Problem, ProblemKind};
 
@@ -12,6 +12,8 @@ pub(crate) const INHERITED_SOCKET_UNUSED: ProblemKind =
     ProblemKind::warning("inherited_socket_unused");
 pub(crate) const SOCKET_OPTIONS_PENDING: ProblemKind =
     ProblemKind::notice("socket_options_pending");
+const SEND_BUFFER_FULL: ProblemKind = ProblemKind::warning("send_buffer_full");
+const CLIENT_UNREACHABLE: ProblemKind = ProblemKind::info("client_unreachable");
 
 /// Builds the problem report for a part of a listener, such as `TCP`, that has stopped permanently.
 pub(crate) fn listener_failed(addr: ListenAddr, part: &str, error: &io::Error) -> Problem {
@@ -35,6 +37,28 @@ pub(crate) fn cannot_accept(addr: ListenAddr, error: &io::Error) -> Problem {
             "Raise the limit of open files (ulimit -n, or LimitNOFILE in systemd), and check that \
              the host has free memory.",
         )
+}
+
+/// Builds the problem report for a listener whose responses leave more slowly than they are made.
+pub(crate) fn send_buffer_full(addr: ListenAddr) -> Problem {
+    let label = addr.label();
+    let title = format!("Answers on {label} are being lost.");
+    Problem::new(SEND_BUFFER_FULL, label, title)
+        .with_detail("The send buffer is full, because the network does not take them fast enough.")
+        .with_remedy(
+            "Look for a saturated or stalled interface, and for a client that floods the server. \
+             If the load comes in bursts, raise net.core.wmem_max and send_buffer in multisocket.",
+        )
+}
+
+/// Builds the problem report for a client that keeps sending queries, but cannot be sent responses.
+pub(crate) fn client_unreachable(addr: ListenAddr, client: IpAddr, cause: &str) -> Problem {
+    let label = addr.label();
+    let title = format!("A client of {label} sends queries, but cannot be reached.");
+    Problem::new(CLIENT_UNREACHABLE, label, title)
+        .with_detail("Its answers are dropped. That does not affect other clients.")
+        .with_private_detail(format!("The latest was {client}. {cause}."))
+        .with_remedy("Check that client's connection, and this host's routes and firewall.")
 }
 
 /// Builds the problem report for a reload that changed options which apply only to new sockets.

@@ -34,7 +34,7 @@ pub(crate) async fn listen(listener: Arc<ListenerContext>, socket: Arc<UdpSocket
 }
 
 /// Opens the endpoint, and serves each connection in a task of its own.
-async fn accept_all(listener: &Arc<ListenerContext>, socket: &UdpSocket) -> io::Result<()> {
+async fn accept_all(listener: &Arc<ListenerContext>, socket: &Arc<UdpSocket>) -> io::Result<()> {
     let bound = socket.local_addr()?;
     let socket = Arc::new(ProxyAwareSocket::new(socket, Arc::clone(listener))?);
     let mut config =

@@ -25,7 +25,7 @@ use nix::sys::eventfd::EventFd;
 use nix::sys::socket::{SockaddrIn, SockaddrIn6, setsockopt, sockopt};
 use outbox::UdpSendBatch;
 use peer::PeerAddr;
-use portolan_datagram::{LocalAddress, SendControlMessages, request_short_time_slice, send_one};
+use portolan_datagram::{LocalAddress, request_short_time_slice};
 use portolan_forward::{
     InlineForwardOutcome, InlineForwardRequest, InlineUdpForwarder, MAX_INLINE_WAIT, Question,
     Resolver, UnfinishedQuery,
@@ -40,6 +40,7 @@ use crate::fast::{
     for_each_catching_panics,
 };
 use crate::listen::proxyproto::{ProxyHeaderVerdict, has_header};
+use crate::listen::sender::{Datagram, UdpSender};
 use crate::pipeline::handle::MessageDisposition;
 use crate::pipeline::pending::PendingQuery;
 use crate::pipeline::pending_update::PendingUpdate;
@@ -52,6 +53,8 @@ use crate::{ListenerRouting, Transport};
 /// A thread's state for receiving and answering the queries on one UDP socket.
 pub(crate) struct UdpWorker {
     pub(crate) socket: Arc<UdpSocket>,
+    /// Sends single responses, and protects the send buffer from those for unreachable clients.
+    pub(crate) sender: Arc<UdpSender>,
     pub(crate) bound: SocketAddr,
     /// Whether the kernel may coalesce and segment datagrams (UDP GRO and GSO).
     pub(crate) segments: bool,
@@ -488,13 +491,20 @@ impl UdpWorker {
         peer: SocketAddr,
         local: Option<LocalAddress>,
     ) -> impl FnOnce(&[u8]) + use<> {
-        response_sender(&self.socket, &self.shared, peer, local)
+        response_sender(&self.sender, peer, local)
     }
 
+    /// Sends the queued responses.
     fn flush<P: PeerAddr>(&self, outbox: &mut UdpSendBatch<P>) {
+        if outbox.count() == 0 {
+            return;
+        }
+        if !self.sender.reserve(outbox.count(), outbox.length()) {
+            outbox.remove_if(|datagram| self.sender.intercept(datagram));
+        }
         let lost = outbox.flush(&self.socket);
-        if lost > 0 {
-            self.shared.families.send_errors.inc_by(lost);
+        if let Some((peer, error)) = outbox.last_rejection() {
+            self.sender.on_rejected(lost, peer.to_std(), error);
         }
     }
 }
@@ -512,30 +522,16 @@ fn has_any_proxy_header<P: PeerAddr>(inbox: &UdpReceiveBatch<P>) -> bool {
 
 /// Returns a function that sends one response from another thread.
 fn response_sender(
-    socket: &Arc<UdpSocket>,
-    shared: &ServerState,
+    sender: &Arc<UdpSender>,
     peer: SocketAddr,
     local: Option<LocalAddress>,
 ) -> impl FnOnce(&[u8]) + use<> {
-    let socket = Arc::clone(socket);
-    let errors = shared.families.send_errors.clone();
-    move |response| {
-        if !send(&socket, response, peer, local) {
-            errors.inc();
-        }
-    }
-}
-
-/// Sends one response, and returns whether the kernel accepted it.
-fn send(
-    socket: &UdpSocket,
-    response: &[u8],
-    peer: SocketAddr,
-    local: Option<LocalAddress>,
-) -> bool {
-    let control = SendControlMessages { local, segment: 0 };
-    match peer {
-        SocketAddr::V4(v4) => send_one(socket, response, &SockaddrIn::from(v4), control),
-        SocketAddr::V6(v6) => send_one(socket, response, &SockaddrIn6::from(v6), control),
+    let sender = Arc::clone(sender);
+    move |octets| {
+        sender.send(Datagram {
+            octets,
+            peer,
+            local,
+        });
     }
 }

@@ -10,17 +10,21 @@ use std::{fmt, io, mem};
 
 use nix::sys::socket::{setsockopt, sockopt};
 use parking_lot::Mutex;
+use portolan_datagram::LocalAddress;
 use quinn::udp::{RecvMeta, Transmit};
 use quinn::{AsyncUdpSocket, Runtime as _, TokioRuntime, UdpPoller};
 
 use crate::listen::connection::ListenerContext;
 use crate::listen::proxyproto::ProxyHeaderVerdict;
+use crate::listen::sender::{Datagram, UdpSender, UdpSenders};
 use crate::proxyproto::TrustedProxies;
 
 /// A QUIC listener's UDP socket. It strips PROXY protocol headers and remembers the client
 /// addresses in them.
 pub(super) struct ProxyAwareSocket {
     inner: Arc<dyn AsyncUdpSocket>,
+    /// Takes the datagrams for unreachable clients, which would hold up all connections.
+    sender: Arc<UdpSender>,
     listener: Arc<ListenerContext>,
     /// The client addresses from PROXY headers by sender, in two maps: the current one and the one
     /// that it replaced when that was full.
@@ -28,13 +32,14 @@ pub(super) struct ProxyAwareSocket {
 }
 
 impl ProxyAwareSocket {
-    pub(super) fn new(socket: &UdpSocket, listener: Arc<ListenerContext>) -> io::Result<Self> {
+    pub(super) fn new(socket: &Arc<UdpSocket>, listener: Arc<ListenerContext>) -> io::Result<Self> {
         let inner = TokioRuntime.wrap_udp_socket(socket.try_clone()?)?;
         // Disable GRO: its buffers take 3 MB, and each coalesced datagram may have its own header.
         // A kernel without the option does not coalesce.
         let _ = setsockopt(socket, sockopt::UdpGroSegment, &false);
         Ok(Self {
             inner,
+            sender: UdpSenders::new(&listener).sender_of(socket)?,
             listener,
             clients: Mutex::default(),
         })
@@ -92,6 +97,15 @@ impl AsyncUdpSocket for ProxyAwareSocket {
     }
 
     fn try_send(&self, transmit: &Transmit<'_>) -> io::Result<()> {
+        // This socket offers no segmentation, so the contents are one datagram.
+        let datagram = Datagram {
+            octets: transmit.contents,
+            peer: transmit.destination,
+            local: transmit.src_ip.map(|ip| LocalAddress { ip, interface: 0 }),
+        };
+        if !self.sender.reserve(1, datagram.octets.len()) && self.sender.intercept(datagram) {
+            return Ok(());
+        }
         self.inner.try_send(transmit)
     }
 

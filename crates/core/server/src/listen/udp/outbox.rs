@@ -13,6 +13,7 @@ use nix::errno::Errno;
 use portolan_datagram::{DatagramBatchSender, LocalAddress, SendControlMessages};
 
 use super::peer::PeerAddr;
+use crate::listen::sender::Datagram;
 use crate::pipeline::writer::UDP_PAYLOAD;
 
 /// The send buffer of a UDP worker, which collects responses and sends them as one batch.
@@ -29,6 +30,8 @@ pub(super) struct UdpSendBatch<P> {
     segments: usize,
     /// The number of responses that the kernel rejected in the current flush.
     lost: u64,
+    /// The client and the error of the last of those.
+    last_rejection: Option<(P, Errno)>,
 }
 
 /// The position in the send buffer and the destination of one response, or of a run of responses
@@ -56,6 +59,7 @@ impl<P: PeerAddr> UdpSendBatch<P> {
             sender: DatagramBatchSender::new(),
             segments: if segments { MAX_SEGMENTS } else { 1 },
             lost: 0,
+            last_rejection: None,
         }
     }
 
@@ -95,9 +99,37 @@ impl<P: PeerAddr> UdpSendBatch<P> {
         self.responses.len() >= MAX_RESPONSES || self.octets.len() >= BUFFER_SIZE - MAX_RUN_SIZE
     }
 
+    /// Returns the number of queued responses.
+    pub(super) fn count(&self) -> usize {
+        self.responses.len()
+    }
+
+    /// Returns the length of all queued responses, in octets.
+    pub(super) fn length(&self) -> usize {
+        self.octets.len()
+    }
+
+    /// Removes the responses for which `is_taken` returns `true`. The caller must then flush the batch.
+    #[cold]
+    pub(super) fn remove_if(&mut self, mut is_taken: impl FnMut(Datagram<'_>) -> bool) {
+        self.responses.retain(|response| {
+            !is_taken(Datagram {
+                octets: self.octets.get(response.range.clone()).unwrap_or_default(),
+                peer: response.peer.to_std(),
+                local: response.local,
+            })
+        });
+    }
+
+    /// Returns the client and the error of the last response that the last flush could not send.
+    pub(super) fn last_rejection(&self) -> Option<(P, Errno)> {
+        self.last_rejection
+    }
+
     /// Sends all queued responses, and returns the number that the kernel rejected.
     pub(super) fn flush(&mut self, socket: &UdpSocket) -> u64 {
         self.lost = 0;
+        self.last_rejection = None;
         self.messages.clear();
         let mut at = 0;
         while let Some(first) = self.responses.get(at) {
@@ -132,7 +164,7 @@ impl<P: PeerAddr> UdpSendBatch<P> {
                 Ok(sent) => at += sent.max(1),
                 Err(error) => {
                     if message.segment == 0 {
-                        self.lost += 1;
+                        self.on_rejected(message.peer, error);
                     } else {
                         let message = message.clone();
                         self.send_separately(socket, &message, error);
@@ -165,10 +197,15 @@ impl<P: PeerAddr> UdpSendBatch<P> {
                 // offload or an `IPsec` route. Disable it.
                 Ok(_) if matches!(error, Errno::EIO | Errno::EINVAL) => self.segments = 1,
                 Ok(_) => {}
-                Err(_) => self.lost += 1,
+                Err(error) => self.on_rejected(run.peer, error),
             }
             start = end;
         }
+    }
+
+    fn on_rejected(&mut self, peer: P, error: Errno) {
+        self.lost += 1;
+        self.last_rejection = Some((peer, error));
     }
 }
 
@@ -204,7 +241,9 @@ fn run_length<P: PeerAddr>(responses: &[OutgoingDatagram<P>], max: usize) -> usi
         let length = next.range.len();
         let has_same_route = next.peer == first.peer && next.local == first.local;
         let fits = length <= segment && next.range.end - first.range.start <= MAX_RUN_SIZE;
-        if !has_same_route || !fits {
+        // A response that was removed leaves a gap.
+        let is_adjacent = next.range.start == first.range.start + count * segment;
+        if !has_same_route || !fits || !is_adjacent {
             break;
         }
         count += 1;
@@ -301,6 +340,22 @@ mod tests {
     }
 
     #[test]
+    fn a_removed_response_does_not_become_part_of_a_run() {
+        let server = bind();
+        let client = bind();
+        let other = bind();
+        let mut outbox = UdpSendBatch::<SockaddrIn>::new(true);
+        outbox.push(b"aaaa", peer(&client), None);
+        outbox.push(b"bbbb", peer(&other), None);
+        outbox.push(b"cccc", peer(&client), None);
+
+        outbox.remove_if(|datagram| datagram.peer == other.local_addr().unwrap());
+
+        assert_eq!(outbox.flush(&server), 0);
+        assert_eq!(read(&client), [b"aaaa", b"cccc"]);
+    }
+
+    #[test]
     fn a_rejected_run_is_sent_as_separate_datagrams() {
         let server = bind();
         let client = bind();
@@ -330,6 +385,7 @@ mod tests {
             outbox.push(b"text", to, None);
         }
         assert_eq!(outbox.flush(&server), 3);
+        assert_eq!(outbox.last_rejection(), Some((nowhere, Errno::EINVAL)));
         assert_eq!(read(&client).len(), 2);
         assert_eq!(outbox.segments, MAX_SEGMENTS);
     }

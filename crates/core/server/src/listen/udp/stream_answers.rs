@@ -1,20 +1,20 @@
 //! Responses to the queries that a UDP worker has forwarded over connections.
 
 use std::iter;
-use std::net::UdpSocket;
 use std::sync::Arc;
 
 use portolan_forward::{InlineForwardOutcome, InlineOutcomeSink};
 
 use super::peer::PeerAddr;
-use super::{ForwardedQuery, UdpWorker, response_sender, send};
+use super::{ForwardedQuery, UdpWorker, response_sender};
 use crate::fast::for_each_catching_panics;
+use crate::listen::sender::{Datagram, UdpSender};
 use crate::pipeline::queries::{PendingQueryGaugeGuard, QueryRunner};
 use crate::pipeline::received::ServerState;
 
 /// Sends those responses from the worker's socket, on the thread that has read the upstream's answer.
 pub(super) struct StreamAnswerSender {
-    socket: Arc<UdpSocket>,
+    sender: Arc<UdpSender>,
     shared: Arc<ServerState>,
     queries: Arc<QueryRunner>,
     response: Vec<u8>,
@@ -24,7 +24,7 @@ pub(super) struct StreamAnswerSender {
 impl StreamAnswerSender {
     pub(super) fn new(worker: &UdpWorker) -> Self {
         Self {
-            socket: Arc::clone(&worker.socket),
+            sender: Arc::clone(&worker.sender),
             shared: Arc::clone(&worker.shared),
             queries: Arc::clone(&worker.queries),
             response: Vec::new(),
@@ -46,14 +46,16 @@ impl StreamAnswerSender {
             InlineForwardOutcome::Answer { answer, at } => {
                 self.response.clear();
                 pending.respond(&self.shared, Ok(answer), at, None, &mut self.response);
-                if !self.response.is_empty()
-                    && !send(&self.socket, &self.response, peer.to_std(), local)
-                {
-                    self.shared.families.send_errors.inc();
+                if !self.response.is_empty() {
+                    self.sender.send(Datagram {
+                        octets: &self.response,
+                        peer: peer.to_std(),
+                        local,
+                    });
                 }
             }
             InlineForwardOutcome::Unfinished(started) => {
-                let respond = response_sender(&self.socket, &self.shared, peer.to_std(), local);
+                let respond = response_sender(&self.sender, peer.to_std(), local);
                 self.queries
                     .spawn(&self.shared, Box::new(pending), Some(started), respond);
             }
