@@ -1,4 +1,4 @@
-//! Tests of a disk, a clock and a memory limit that fail. `stores` is the table of all that the server
+//! Tests of a disk, a clock, a memory limit and a link that fail. `stores` is the table of all that the server
 //! keeps on a disk, and `rows` has the faults that each goes through.
 
 pub(crate) mod clock;
@@ -15,4 +15,5 @@ mod sites;
 mod slow;
 mod stores;
 mod time;
+mod unreachable;
 mod wear;
