@@ -246,6 +246,42 @@ fn raw_prefers_a_pool_of_the_public_address_to_a_name_with_it_as_a_literal() -> 
     Ok(())
 }
 
+#[test]
+fn raw_and_its_page_never_show_a_private_name() -> anyhow::Result<()> {
+    let (_services, url) = servers(&[("200 OK", "192.0.2.1")])?;
+    let endpoint = free_port();
+    let with_pools = |names: &[&str]| {
+        let pools: Vec<String> = names
+            .iter()
+            .map(|name| format!("pool {name} {{; target wan; }}"))
+            .collect();
+        let directives = format!(
+            "{}; forward . 127.0.0.1:9 {{; private_zones corp.example.org; }}; \
+             wan-address {{; http {url}; allow_private; endpoint 127.0.0.1:{endpoint}; }}",
+            pools.join("; ")
+        );
+        corefile(&directives).replacen("example.org:", ".:", 1)
+    };
+    let private = ["nas.home.arpa", "nas.lan", "nas.corp.example.org"];
+    let site = TestServer::start(&with_pools(&private))?;
+    await_metric(&site, "state_in_sync", 3.0)?;
+
+    for path in ["/raw", "/"] {
+        let (_, body) = get(endpoint, path)?;
+        ensure!(
+            body.contains("192.0.2.1") && !body.contains("nas"),
+            "{body}"
+        );
+    }
+
+    site.reload(&with_pools(&["nas.home.arpa", "www.home.example.org"]))?;
+    eventually(|| {
+        let (_, body) = get(endpoint, "/raw")?;
+        ensure!(body.contains("www.home.example.org"), "{body}");
+        Ok(())
+    })
+}
+
 /// Waits until the series that start with `esddns_` and `series` sum to `value`.
 pub(super) fn await_metric(site: &TestServer, series: &str, value: f64) -> anyhow::Result<()> {
     eventually(|| {

@@ -25,8 +25,8 @@ pub(crate) fn routes(
         members::route(services.cluster.active.clone()),
         version::route(),
         reload::route(reloads),
-        wan_raw_route(services.sources.wan.clone()),
-        wan_page_route(services.sources.wan.clone()),
+        wan_raw_route(services.sources.wan.clone(), services.active_config.clone()),
+        wan_page_route(services.sources.wan.clone(), services.active_config.clone()),
     ];
 
     routes.extend(all_routes(&console::start(services, metrics, readiness)));

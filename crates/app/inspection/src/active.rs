@@ -14,8 +14,9 @@ use arc_swap::{ArcSwap, Guard};
 use portolan_custom_records::CustomRecordSource;
 use portolan_docker::Linger;
 use portolan_docker_cluster::ContainerEngineHandle;
-use portolan_forward::Resolver;
+use portolan_forward::{Resolver, is_private_local_name};
 use portolan_problems::ProblemReporter;
+use portolan_proto::{Name, Qname, Rtype};
 use portolan_runtime::clock::{now, wall_time};
 use portolan_server::RuntimeServerBlock;
 use portolan_table::{SourceGroupKind, TableLayerId};
@@ -89,6 +90,15 @@ impl ActiveConfigSnapshot {
             .iter()
             .flat_map(|source| source.definition.kinds)
             .any(|kind| is_site_kind(kind))
+    }
+
+    /// Returns whether any server block keeps the addresses of a local name from strangers.
+    pub fn is_private_name(&self, name: &Name) -> bool {
+        let qname = Qname::from(name);
+        is_private_local_name(&qname, Rtype::A)
+            || self
+                .resolvers()
+                .any(|resolver| resolver.is_in_private_zone(&qname, Rtype::A))
     }
 
     /// Returns the first configured address of the host.

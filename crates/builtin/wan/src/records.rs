@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use portolan_proto::Name;
 use portolan_targets::{PublicAddressRecord, PublicAddresses, RecordSyncState};
 use tokio::time::Instant;
 
@@ -128,14 +129,18 @@ impl RecordSyncTracker {
     }
 
     /// Returns the primary A record (preferred names first, then fewest labels) and whether it is
-    /// in sync everywhere. A publisher's record takes precedence over the local one.
-    pub(crate) fn first(&self) -> Option<(PublicAddressRecord, bool)> {
+    /// in sync everywhere. A publisher's record takes precedence over the local one. Skips each name that
+    /// `is_private`.
+    pub(crate) fn first(
+        &self,
+        is_private: impl Fn(&Name) -> bool,
+    ) -> Option<(PublicAddressRecord, bool)> {
         let first = self
             .holders
             .values()
             .rev()
             .flatten()
-            .filter(|record| record.address.is_ipv4())
+            .filter(|record| record.address.is_ipv4() && !is_private(&record.name))
             .min_by_key(|record| {
                 let name = record.name.to_string();
                 (

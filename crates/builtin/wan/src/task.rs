@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use portolan_problems::ProblemReporter;
+use portolan_proto::Name;
 use portolan_runtime::clock::wall_time;
 use portolan_runtime::{Backoff, Tasks};
 use portolan_targets::{
@@ -121,9 +122,13 @@ impl WanMonitor {
     }
 
     /// Returns the primary A record that points to the public IPv4 address, and whether it is in
-    /// sync on this server and at all publishers. Returns `None` if there is no such record.
-    pub fn first_record(&self) -> Option<(PublicAddressRecord, bool)> {
-        self.0.state.lock().records.first()
+    /// sync on this server and at all publishers. Returns `None` if there is no such record, apart
+    /// from those whose name `is_private`.
+    pub fn first_record(
+        &self,
+        is_private: impl Fn(&Name) -> bool,
+    ) -> Option<(PublicAddressRecord, bool)> {
+        self.0.state.lock().records.first(is_private)
     }
 
     /// Looks up the public addresses periodically until the task is cancelled.

@@ -4,6 +4,7 @@ use std::future::ready;
 
 use portolan_admin::handler::route;
 use portolan_admin::{AdminResponse, AdminRoute, EndpointKind, RouteAccessLevel, RouteHandler};
+use portolan_inspection::ActiveConfig;
 use portolan_inspection::text::format_timestamp;
 use portolan_runtime::clock::wall_time;
 use portolan_wan::WanMonitor;
@@ -65,8 +66,9 @@ pub(crate) fn document(wan: &WanMonitor) -> WanReport {
 
 /// Returns the `/raw` route, which reports the public IP address in the format of the dynamic DNS
 /// tool esddns.
-pub fn wan_raw_route(wan: WanMonitor) -> AdminRoute {
-    let handler = RouteHandler::new(move |_| ready(AdminResponse::Json(raw(&wan).to_string())));
+pub fn wan_raw_route(wan: WanMonitor, config: ActiveConfig) -> AdminRoute {
+    let handler =
+        RouteHandler::new(move |_| ready(AdminResponse::Json(raw(&wan, &config).to_string())));
     AdminRoute {
         serves: EndpointKind::PublicAddress,
         access: RouteAccessLevel::Anyone,
@@ -76,8 +78,8 @@ pub fn wan_raw_route(wan: WanMonitor) -> AdminRoute {
 
 /// Returns the route for `/`, which liveness probes written for the dynamic DNS tool esddns
 /// request.
-pub fn wan_page_route(wan: WanMonitor) -> AdminRoute {
-    let handler = RouteHandler::new(move |_| ready(AdminResponse::Text(page(&wan))));
+pub fn wan_page_route(wan: WanMonitor, config: ActiveConfig) -> AdminRoute {
+    let handler = RouteHandler::new(move |_| ready(AdminResponse::Text(page(&wan, &config))));
     AdminRoute {
         serves: EndpointKind::PublicAddressPage,
         access: RouteAccessLevel::Anyone,
@@ -86,7 +88,7 @@ pub fn wan_page_route(wan: WanMonitor) -> AdminRoute {
 }
 
 /// Returns the public IP address details of the `/raw` endpoint as plain text.
-fn page(wan: &WanMonitor) -> String {
+fn page(wan: &WanMonitor, config: &ActiveConfig) -> String {
     let [family, _] = wan.families();
     let address = family
         .address
@@ -94,23 +96,30 @@ fn page(wan: &WanMonitor) -> String {
     let checked = family
         .last_round
         .map_or_else(|| "never".to_owned(), format_timestamp);
-    let record = wan.first_record().map_or_else(
-        || "none".to_owned(),
-        |(record, is_in_sync)| {
-            let state = if is_in_sync { "in sync" } else { "out of sync" };
-            format!(
-                "{} {} A {} ({state})",
-                record.name, record.ttl, record.address
-            )
-        },
-    );
+    let config = config.load();
+    let record = wan
+        .first_record(|name| config.is_private_name(name))
+        .map_or_else(
+            || "none".to_owned(),
+            |(record, is_in_sync)| {
+                let state = if is_in_sync { "in sync" } else { "out of sync" };
+                format!(
+                    "{} {} A {} ({state})",
+                    record.name, record.ttl, record.address
+                )
+            },
+        );
     format!("Public IPv4 address: {address}\nLast check: {checked}\nRecord: {record}\n")
 }
 
-/// Returns the JSON of `/raw`: the IPv4 address and the first record that points to it.
-fn raw(wan: &WanMonitor) -> Value {
+/// Returns the JSON of `/raw`: the IPv4 address and the first record that points to it. Anyone may
+/// request it, so it never has a private name.
+fn raw(wan: &WanMonitor, config: &ActiveConfig) -> Value {
     let [family, _] = wan.families();
-    let (record, is_in_sync) = wan.first_record().unzip();
+    let config = config.load();
+    let (record, is_in_sync) = wan
+        .first_record(|name| config.is_private_name(name))
+        .unzip();
     let data = record.map_or_else(
         || json!({}),
         |record| {
