@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use portolan_proto::{ExtendedDnsError, Message, Rcode};
+use portolan_proto::{ExtendedDnsError, Message, Rcode, Rtype, Section};
 
 /// A response from an upstream or the cache, ready to be sent to the client.
 #[derive(Clone, Debug)]
@@ -35,6 +35,31 @@ impl ForwardAnswer {
             ede: message.ede(),
             message,
             upstream: Some(upstream),
+        }
+    }
+
+    /// Returns whether `message` has an alias whose target the upstream does not know, so that the server
+    /// may look for it elsewhere. NODATA for type A counts, because compact denial (RFC 9824) looks like that.
+    #[inline]
+    pub fn has_dangling_alias(message: &Message) -> bool {
+        let mut answers = message
+            .records()
+            .take_while(|record| record.section == Section::Answer);
+        if answers
+            .next()
+            .is_none_or(|first| !matches!(first.rtype, Rtype::CNAME | Rtype::DNAME))
+        {
+            return false;
+        }
+        match message.rcode() {
+            Rcode::NXDOMAIN => true,
+            Rcode::NOERROR => {
+                answers.all(|record| record.rtype != Rtype::A)
+                    && message
+                        .question()
+                        .is_some_and(|(_, qtype, _)| qtype == Rtype::A)
+            }
+            _ => false,
         }
     }
 }

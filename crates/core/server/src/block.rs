@@ -91,6 +91,8 @@ pub struct RuntimeServerBlock {
     passed_options: Vec<u16>,
     /// All blocks of the same listener, including this one.
     listener_routes: OnceLock<Weak<ZoneRoutes>>,
+    /// Whether the listener routes every query to this block.
+    gets_all_queries: OnceLock<bool>,
     /// The access rules of the listener, if it has any.
     access: OnceLock<Arc<AccessRules>>,
     /// The listener's blocks for the root zone, whose forwarders decide who gets private names.
@@ -196,6 +198,7 @@ impl RuntimeServerBlock {
             has_rotating_filter,
             udp_payload: udp_limit.unwrap_or(UDP_PAYLOAD),
             listener_routes: OnceLock::new(),
+            gets_all_queries: OnceLock::new(),
             access: OnceLock::new(),
             root_forwarders: OnceLock::new(),
             parts,
@@ -404,11 +407,23 @@ impl RuntimeServerBlock {
     ) {
         // A block with several listeners stays linked to the first.
         self.listener_routes.get_or_init(|| Arc::downgrade(routes));
+        self.gets_all_queries.get_or_init(|| {
+            // The longest zones come first.
+            let first = routes.iter().next();
+            first.is_some_and(|(zone, block)| {
+                zone.is_root() && std::ptr::eq(&**block, self) && self.view().matches_all()
+            })
+        });
         self.root_forwarders
             .get_or_init(|| Arc::clone(root_forwarders));
         if let Some(access) = access {
             self.access.get_or_init(|| Arc::clone(access));
         }
+    }
+
+    #[inline]
+    pub(crate) fn gets_all_queries(&self) -> bool {
+        self.gets_all_queries.get() == Some(&true)
     }
 
     /// Returns the access rules of the listener, which apply to all responses of this block.

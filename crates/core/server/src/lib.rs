@@ -63,6 +63,7 @@ pub use local::rules::PassReason;
 pub use metrics::totals::QueryTotals;
 pub use metrics::{ServerBlockMetrics, ServerMetrics};
 pub use pipeline::answerer::Answerer;
+pub use pipeline::public_aliases::PublicAlias;
 pub use plugin::event::{
     BlockReason, ErrorLog, LookupLog, QueryEvent, QueryLog, Transport, UnlistedCause,
 };

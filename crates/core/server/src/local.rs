@@ -223,6 +223,21 @@ pub(crate) fn passing_layer<'a>(
     Some((name.layer, name.pass_reason(layers, qname, qtype)?))
 }
 
+/// Returns whether `qname` is a local name, even if the upstreams answer for the type `qtype`.
+#[inline]
+pub(crate) fn has_name(
+    layers: &[LocalRecordLayer],
+    snapshot: &TableSnapshot,
+    qname: &Qname,
+    qtype: Rtype,
+) -> bool {
+    let entries = snapshot.find(qname.as_wire());
+    NameMatch::find(layers, snapshot, entries, qname, qtype).is_some_and(|name| {
+        let reason = name.pass_reason(layers, qname, qtype);
+        matches!(reason, None | Some(PassReason::OtherType))
+    })
+}
+
 /// Returns the local name that answers for `qname`, unless the question is left to the upstreams.
 fn answering_name<'l, 's>(
     layers: &'l [LocalRecordLayer],

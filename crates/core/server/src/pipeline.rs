@@ -34,6 +34,7 @@ mod other_types;
 pub(crate) mod outcome;
 pub(crate) mod pending;
 pub(crate) mod pending_update;
+pub(crate) mod public_aliases;
 pub(crate) mod queries;
 pub(crate) mod received;
 pub(crate) mod relay;

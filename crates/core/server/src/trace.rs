@@ -29,12 +29,13 @@ use crate::metrics::top_names::TopNamesSampler;
 use crate::pipeline::QueryProgress::{Done, Pending};
 use crate::pipeline::outcome::{QueryOutcome, QueryOutcomeKind};
 use crate::pipeline::pending::PendingQuery;
+use crate::pipeline::public_aliases::ChainOrigin;
 use crate::pipeline::received::{ReceivedMessage, ServerState};
 use crate::pipeline::stages::forward;
 use crate::pipeline::{FollowUp, QueryContext};
 use crate::{
-    BlockReason, BlockedResponse, ListenAddr, ListenerRouting, RuntimeServerBlock, ServerMetrics,
-    Transport, pipeline,
+    BlockReason, BlockedResponse, ListenAddr, ListenerRouting, PublicAlias, RuntimeServerBlock,
+    ServerMetrics, Transport, pipeline,
 };
 
 /// A query to trace, with the client address to simulate.
@@ -79,6 +80,10 @@ pub struct QueryTrace {
     pub blocked: Option<BlockReason>,
     /// The sign that an upstream has blocked the name, if its answer is known.
     pub upstream_block: Option<BlockSign>,
+    /// The first alias in a forwarded answer whose target this server resolves differently.
+    pub public_alias: Option<PublicAlias>,
+    /// The answer that the forward policy has checked, if an alias was followed into a forwarded zone.
+    pub followed_answer: Option<Message>,
     /// Whether the cache was searched, if the query got that far.
     pub reads_cache: bool,
     /// The cache entry that the response is built from, if any.
@@ -148,6 +153,7 @@ impl QueryTrace {
             .find(has_answered)
             .map(|preview| preview.stanza);
         self.record_blocked(&recorder);
+        self.record_public_alias(&recorder);
         self
     }
 }
@@ -218,6 +224,8 @@ fn trace_over(
         error: None,
         blocked: None,
         upstream_block: None,
+        public_alias: None,
+        followed_answer: None,
         reads_cache: *reads_cache,
         cached: None,
         is_special: false,
@@ -257,6 +265,7 @@ fn trace_over(
         }
         Pending(pending) => trace.record_pending(pending, &blocks, &recorder, &shared),
     }
+    trace.record_public_alias(&recorder);
     trace.steps = recorder.take();
     if let Some((name, qtype)) = recorder.effective_question() {
         trace.effective_name = name;
@@ -307,6 +316,11 @@ impl QueryTrace {
         }
     }
 
+    fn record_public_alias(&mut self, recorder: &QueryTraceRecorder) {
+        self.public_alias = recorder.public_alias();
+        self.followed_answer = recorder.followed_answer();
+    }
+
     /// Records a pending query in the trace. The result is that upstreams are needed, unless the
     /// server's real cache has an answer.
     fn record_pending(
@@ -337,7 +351,24 @@ impl QueryTrace {
         } else {
             None
         };
-        let cached = self.cached.as_ref().map(|cached| cached.answer.clone());
+        let mut cached = self.cached.as_ref().map(|cached| cached.answer.clone());
+        let mut origin = ChainOrigin::Upstream;
+        // Nor is it final if its alias leads into a forwarded zone, unless the target is cached too.
+        if let Some(first) = &cached
+            && let Some(target) = pending.zone_target(shared, &first.message)
+        {
+            let found = blocks
+                .original(&target.block)
+                .and_then(|block| block.resolver()?.peek(&target.question, now()));
+            match (&mut self.cached, &found) {
+                (Some(entry), Some(found)) => {
+                    entry.remaining = entry.remaining.min(found.remaining)
+                }
+                _ => self.cached = None,
+            }
+            cached = found.map(|found| pending.join(shared, first.clone(), target, found.answer));
+            origin = ChainOrigin::Followed;
+        }
         if let Some(answer) = special.or(cached) {
             let answer_result = Ok(answer);
             let mut out = Vec::new();
@@ -347,7 +378,7 @@ impl QueryTrace {
                 }
                 FollowUp::Done => {}
                 FollowUp::NotRequested => {
-                    pending.respond(shared, answer_result, now(), None, &mut out);
+                    pending.respond_with(shared, answer_result, origin, now(), None, &mut out);
                 }
             }
             self.result = parse_result(out);

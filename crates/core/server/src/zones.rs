@@ -133,6 +133,11 @@ impl QueryStage for ZoneQueryStage {
         self.plugin
     }
 
+    fn may_answer(&self, request: &DnsRequest<'_>) -> bool {
+        let name = request.query.qname.to_name();
+        self.zones.current().apex_of(&name).is_some()
+    }
+
     fn answer_simple(&self, simple: &SimpleStageQuery<'_>, out: &mut Vec<u8>) -> SimpleStageResult {
         let SimpleStageQuery { query, qname, .. } = *simple;
         let zones = self.zones.current();

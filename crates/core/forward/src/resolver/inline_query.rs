@@ -58,6 +58,10 @@ impl InlineUpstreamQuery {
     /// `id`.
     pub(crate) fn classify(&self, question: &[u8], response: &[u8], id: u16) -> InlineResponseKind {
         match question::match_response(question, response, id) {
+            // The server may follow such an alias, which takes another query.
+            UdpResponseMatch::Answer(message) if ForwardAnswer::has_dangling_alias(&message) => {
+                InlineResponseKind::Other
+            }
             UdpResponseMatch::Answer(message) if self.first.is_final(message.rcode()) => {
                 InlineResponseKind::Answer(message)
             }

@@ -15,7 +15,7 @@ use portolan_proto::{
 
 use super::routes::{Route, ZoneRoutes};
 use crate::DnsRequest;
-use crate::pipeline::aliases::covered_type;
+use crate::pipeline::aliases::{cname_target, covered_type};
 
 /// The access rules of all server blocks of a listener.
 #[derive(Debug)]
@@ -94,7 +94,7 @@ impl AccessRules {
     }
 
     /// Returns whether the client of `request` would get an answer for another name and type.
-    fn permits(
+    pub(crate) fn permits(
         &self,
         request: &DnsRequest<'_>,
         is_signed: bool,
@@ -149,15 +149,6 @@ fn cut_chain(reply: &mut DecodedReply, qname: &Name, permits: impl Fn(&Name) -> 
         }
         owners.push(target);
     }
-}
-
-fn cname_target(reply: &DecodedReply, owner: &Name) -> Option<Name> {
-    let alias = reply
-        .records
-        .iter()
-        .filter(|record| record.section == Section::Answer)
-        .find(|record| record.rtype == Rtype::CNAME && record.owner == *owner)?;
-    Name::from_wire(&alias.rdata).ok()
 }
 
 #[cfg(test)]

@@ -83,6 +83,16 @@ pub(crate) fn covered_type(record: &ReplyRecord) -> Rtype {
     }
 }
 
+/// Returns the target of the CNAME record of `owner` in the answer section.
+pub(crate) fn cname_target(reply: &DecodedReply, owner: &Name) -> Option<Name> {
+    let alias = reply
+        .records
+        .iter()
+        .filter(|record| record.section == Section::Answer)
+        .find(|record| record.rtype == Rtype::CNAME && record.owner == *owner)?;
+    Name::from_wire(&alias.rdata).ok()
+}
+
 /// Returns a copy of the query `message` with its name replaced by the CNAME `target`.
 pub(crate) fn query_for_target(target: &Name, message: &[u8], query: &Query<'_>) -> Vec<u8> {
     let qtype = query.qtype.0.to_be_bytes();

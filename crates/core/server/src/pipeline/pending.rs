@@ -1,5 +1,6 @@
 //! Queries that wait for an upstream or for another condition.
 
+mod public_aliases;
 mod redirect;
 mod respond;
 

@@ -4,9 +4,11 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_proto::{BlockSign, ExtendedDnsError, Flags, Name, Qname, Query, Rcode, Rtype};
+use portolan_proto::{
+    BlockSign, ExtendedDnsError, Flags, Message, Name, Qname, Query, Rcode, Rtype,
+};
 
-use crate::{Answerer, DnsRequest};
+use crate::{Answerer, DnsRequest, PublicAlias};
 
 /// The transport protocol of a DNS message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -113,6 +115,10 @@ impl UnlistedCause {
 pub trait QueryLog: Send + Sync {
     /// Logs one query. Must not block.
     fn log(&self, event: &QueryEvent<'_>);
+
+    /// Notes an alias in a forwarded `answer` whose target this server resolves differently. It may be
+    /// called several times for one query.
+    fn log_public_alias(&self, _alias: &PublicAlias, _answer: &Message) {}
 }
 
 /// A sink for the failed queries of a server block, used by the `errors` directive.

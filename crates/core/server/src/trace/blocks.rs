@@ -7,11 +7,11 @@ use std::sync::Arc;
 use foldhash::HashMap;
 use parking_lot::Mutex;
 use portolan_forward::Resolver;
-use portolan_proto::{BlockSign, Name, Qname, Rcode, Rtype};
+use portolan_proto::{BlockSign, Message, Name, Qname, Rcode, Rtype};
 
 use crate::{
-    BlockReason, DnsRequest, ErrorLog, ForwardPolicy, ListenerRouting, QueryEvent, QueryFilter,
-    QueryFilterVerdict, QueryLog, QueryStage, QueryStageResult, RefusedClientLog,
+    BlockReason, DnsRequest, ErrorLog, ForwardPolicy, ListenerRouting, PublicAlias, QueryEvent,
+    QueryFilter, QueryFilterVerdict, QueryLog, QueryStage, QueryStageResult, RefusedClientLog,
     RuntimeServerBlock, ServerBlockComponents, ServerBlockTelemetry, SourceStartupProgress,
 };
 
@@ -61,6 +61,9 @@ pub(super) struct QueryTraceRecorder {
     /// The reason why the answer of the cache or an upstream was blocked.
     blocked: Arc<Mutex<Option<BlockReason>>>,
     upstream_block: Arc<Mutex<Option<BlockSign>>>,
+    /// The first alias whose target this server resolves differently.
+    public_alias: Arc<Mutex<Option<PublicAlias>>>,
+    followed_answer: Arc<Mutex<Option<Message>>>,
 }
 
 /// A wrapper around a query filter or stage that records its results in a trace.
@@ -190,6 +193,15 @@ impl QueryTraceRecorder {
         *self.upstream_block.lock()
     }
 
+    pub(super) fn public_alias(&self) -> Option<PublicAlias> {
+        self.public_alias.lock().clone()
+    }
+
+    /// Returns the answer with an alias that was followed into a forwarded zone.
+    pub(super) fn followed_answer(&self) -> Option<Message> {
+        self.followed_answer.lock().clone()
+    }
+
     /// Wraps a query filter or stage so that its results are recorded here.
     fn wrap<T: ?Sized>(&self, inner: Arc<T>) -> TracedDirective<T> {
         let recorder = self.clone();
@@ -231,6 +243,15 @@ impl QueryLog for QueryTraceRecorder {
         *self.blocked.lock() = event.blocked.cloned();
         *self.upstream_block.lock() = event.upstream_block;
         *self.upstream.lock() = event.upstream.map(ToString::to_string);
+    }
+
+    fn log_public_alias(&self, alias: &PublicAlias, answer: &Message) {
+        self.public_alias
+            .lock()
+            .get_or_insert_with(|| alias.clone());
+        if matches!(alias, PublicAlias::Followed(_)) {
+            *self.followed_answer.lock() = Some(answer.clone());
+        }
     }
 }
 

@@ -146,7 +146,7 @@ impl PendingQuery {
 
     /// Returns the rewriters that convert this query's response into one for the query that it was
     /// directly derived from.
-    fn reverts(&self) -> &[Arc<dyn ResponseRewriter>] {
+    pub(super) fn reverts(&self) -> &[Arc<dyn ResponseRewriter>] {
         self.originals
             .first()
             .map_or(&[], |original| &original.reverts)

@@ -16,6 +16,7 @@ use crate::metrics::tally::WorkerMetrics;
 use crate::pipeline::handle::MessageDisposition;
 use crate::pipeline::other_types::ForwardedQuery;
 use crate::pipeline::outcome::QueryOutcome;
+use crate::pipeline::public_aliases::ChainOrigin;
 use crate::pipeline::received::{ReceivedMessage, ServerState};
 use crate::pipeline::stages::forward;
 use crate::pipeline::wait_condition::QueryWaitCondition;
@@ -113,16 +114,19 @@ impl PendingQuery {
             },
         };
 
-        let result = match result {
-            // Boxed because few queries have such a rule, and it would enlarge the future of every
-            // waiting query.
-            Ok(answer) if self.may_redirect() => {
+        // Boxed because few answers need another query, which would enlarge the future of every
+        // waiting query.
+        let (result, origin) = match result {
+            Ok(answer) if self.may_redirect() && self.redirects(&answer) => {
                 match Box::pin(self.redirect(shared, answer, out)).await {
-                    Some(result) => result,
+                    Some(result) => (result, ChainOrigin::Rewritten),
                     None => return,
                 }
             }
-            result => result,
+            Ok(answer) if ForwardAnswer::has_dangling_alias(&answer.message) => {
+                Box::pin(self.follow_into_zone(shared, answer)).await
+            }
+            result => (result, ChainOrigin::Upstream),
         };
 
         match self.follow_up(shared, &result, out) {
@@ -131,7 +135,7 @@ impl PendingQuery {
             FollowUp::Pending(next) => return next.finish_boxed(shared, out).await,
         }
         out.reserve(RESPONSE_CAPACITY);
-        self.respond(shared, result, now(), None, out);
+        self.respond_with(shared, result, origin, now(), None, out);
     }
 
     /// Runs the follow-up query that a response filter requests after an upstream result, through
@@ -152,9 +156,29 @@ impl PendingQuery {
             aliases: 0,
             ..self.received()
         };
-        let response = result.as_ref().ok().map(|answer| &answer.message);
+        let response = result
+            .as_ref()
+            .ok()
+            .map(|answer| self.with_limited_ttls(shared, &answer.message));
+        let response = response.as_ref();
         let snapshot = shared.table.load();
         pipeline::follow_up_after_upstream(shared, &snapshot, block, &received, response, out)
+    }
+
+    /// Returns a copy of an upstream's response with the TTLs that a client would get. A follow-up
+    /// may derive its own from them.
+    fn with_limited_ttls(&self, shared: &ServerState, response: &Message) -> Message {
+        let mut response = response.clone();
+        let Ok(query) = &Query::read(&self.message) else {
+            return response;
+        };
+        self.limit_ttls(shared, query, &mut response);
+        if self.needs_alias_check(query, &response) {
+            let origin = ChainOrigin::Upstream;
+            let scan = self.check_aliases(shared, query, origin, |check| check.scan(&response));
+            response.map_ttls(|ttl| ttl.min(scan.max_ttl));
+        }
+        response
     }
 
     /// Returns the result from the cache or the upstreams, or `None` if the block has no resolver
@@ -169,10 +193,24 @@ impl PendingQuery {
     }
 
     /// Writes the response for `result`. `at` is the time at which the result became available.
+    #[inline]
     pub(crate) fn respond(
         &self,
         shared: &ServerState,
         result: Result<ForwardAnswer, ForwardError>,
+        at: Instant,
+        tallies: Option<&mut WorkerMetrics>,
+        out: &mut Vec<u8>,
+    ) {
+        self.respond_with(shared, result, ChainOrigin::Upstream, at, tallies, out);
+    }
+
+    /// Responds as [`Self::respond`] does, for a result whose aliases this server may have followed.
+    pub(crate) fn respond_with(
+        &self,
+        shared: &ServerState,
+        result: Result<ForwardAnswer, ForwardError>,
+        origin: ChainOrigin,
         at: Instant,
         tallies: Option<&mut WorkerMetrics>,
         out: &mut Vec<u8>,
@@ -184,7 +222,8 @@ impl PendingQuery {
         match result {
             Ok(mut answer) => {
                 self.limit_ttls(shared, query, &mut answer.message);
-                let mut outcome = self.write_answer(query, &params, &mut answer, out);
+                let mut outcome =
+                    self.write_answer(shared, query, &params, &mut answer, origin, out);
                 if !describes_addresses(query.qtype) && self.delayed.is_none() {
                     let forwarded = ForwardedQuery {
                         layers: self.block.local(),
@@ -225,7 +264,7 @@ impl PendingQuery {
     }
 
     /// Returns the client's address and the local address that it queried.
-    fn query_origin(&self) -> QueryOrigin {
+    pub(super) fn query_origin(&self) -> QueryOrigin {
         QueryOrigin {
             client: self.reception.client,
             local: self.reception.local.ip(),
@@ -278,9 +317,11 @@ impl PendingQuery {
     /// Writes an upstream's answer as the response, unless the forward policy blocks it.
     fn write_answer(
         &self,
+        shared: &ServerState,
         query: &Query<'_>,
         params: &ResponseParams<'_>,
         ForwardAnswer { message, ede, .. }: &mut ForwardAnswer,
+        origin: ChainOrigin,
         out: &mut Vec<u8>,
     ) -> QueryOutcome {
         let policy = self.block.forward_policy();
@@ -291,12 +332,15 @@ impl PendingQuery {
                 return blocked::write(out, query, params, blocked);
             }
         }
-        let rcode = relay::write(out, query, params, message, *ede);
         // A delayed response is this server's own.
         let upstream_block = match self.delayed {
             Some(_) => None,
             None => message.block_sign(),
         };
+        if self.needs_alias_check(query, message) {
+            self.check_aliases(shared, query, origin, |check| check.apply(message));
+        }
+        let rcode = relay::write(out, query, params, message, *ede);
         QueryOutcome {
             upstream_block,
             ..QueryOutcome::new(self.answerer, rcode).with_ede(*ede)

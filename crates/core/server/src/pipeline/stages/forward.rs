@@ -3,7 +3,7 @@
 use portolan_forward::{
     CacheHit, ForwardAnswer, ImmediateAnswer, Question, Resolver, Transport as UpstreamTransport,
 };
-use portolan_proto::{ExtendedDnsError, Query, Rcode};
+use portolan_proto::{ExtendedDnsError, Message, Query, Rcode};
 
 use super::QueryStageRunner;
 use crate::local::rules::describes_addresses;
@@ -13,11 +13,12 @@ use crate::pipeline::QueryProgress::{Done, Pending};
 use crate::pipeline::answerer::Answerer;
 use crate::pipeline::other_types::ForwardedQuery;
 use crate::pipeline::outcome::{QueryOutcome, QueryOutcomeKind};
+use crate::pipeline::public_aliases::{AliasCheck, ChainOrigin, may_have_other_names};
 use crate::pipeline::wait_condition::QueryWaitCondition;
 use crate::pipeline::{QueryProgress, blocked, relay, writer};
 use crate::{
-    ClientLookup, DnsRequest, ForwardPolicy, PassReason, QueryVerdict, ResponseVerdict,
-    RuntimeServerBlock, Transport,
+    BlockedResponse, ClientLookup, DnsRequest, ForwardPolicy, PassReason, QueryVerdict,
+    ResponseVerdict, RuntimeServerBlock, Transport,
 };
 
 impl QueryStageRunner<'_> {
@@ -113,7 +114,12 @@ impl QueryStageRunner<'_> {
             return Pending(self.pending_query(Answerer::Forward));
         };
         Done(match answer {
-            ImmediateAnswer::Cached(hit) => self.write_cache_hit(&hit, policy, &request, out),
+            ImmediateAnswer::Cached(hit) if may_have_other_names(query, hit.message()) => {
+                return self.answer_with_other_names(&hit, policy, &request, out, missed);
+            }
+            ImmediateAnswer::Cached(hit) => {
+                self.write_cache_hit(&hit, u32::MAX, policy, &request, out)
+            }
             ImmediateAnswer::Synthesized(answer) => self.write_withheld(answer, out),
         })
     }
@@ -135,28 +141,92 @@ impl QueryStageRunner<'_> {
         }
     }
 
-    /// Writes a response from the cache, unless `policy` blocks it.
+    /// Writes a response from the cache, unless `policy` blocks it. No TTL exceeds `max_ttl`.
     #[inline(always)]
     fn write_cache_hit(
         &self,
         hit: &CacheHit,
+        max_ttl: u32,
         policy: Option<&dyn ForwardPolicy>,
         request: &DnsRequest<'_>,
         out: &mut Vec<u8>,
     ) -> QueryOutcome {
-        let mut max_ttl = self.ttl_limit([], AnswerKind::forwarded(hit.message()));
-        match policy.map(|policy| policy.check_response(request, hit.message())) {
-            None | Some(ResponseVerdict::Pass) => {}
-            Some(ResponseVerdict::LimitTtl(ttl)) => max_ttl = max_ttl.min(ttl),
-            Some(ResponseVerdict::Block(blocked)) => {
-                return blocked::write(out, self.query, &self.params, blocked);
-            }
-        }
+        let max_ttl = match self.check_cached(hit.message(), policy, request) {
+            Ok(limit) => limit.min(max_ttl),
+            Err(blocked) => return blocked::write(out, self.query, &self.params, blocked),
+        };
 
         let rcode = relay::write_cached(out, self.query, &self.params, hit, max_ttl);
         QueryOutcome {
             upstream_block: hit.message().block_sign(),
             ..QueryOutcome::new(Answerer::Cache, rcode).with_ede(hit.ede())
+        }
+    }
+
+    /// Answers from a cached response that has aliases or additional records. The query has to wait if
+    /// an alias leads into a forwarded zone, and its target is not cached.
+    #[inline(never)]
+    fn answer_with_other_names(
+        &self,
+        hit: &CacheHit,
+        policy: Option<&dyn ForwardPolicy>,
+        request: &DnsRequest<'_>,
+        out: &mut Vec<u8>,
+        missed: &mut Option<Question>,
+    ) -> QueryProgress {
+        let mut check = AliasCheck {
+            block: self.block,
+            snapshot: self.snapshot,
+            query: self.query,
+            received: self.received,
+            reverts: self.reverts,
+            origin: ChainOrigin::Upstream,
+        };
+        let scan = check.scan(hit.message());
+        if !scan.has_conflict {
+            return Done(self.write_cache_hit(hit, scan.max_ttl, policy, request, out));
+        }
+
+        let mut answer = hit.to_answer();
+        if let Some(target) = check.zone_target(&answer.message) {
+            let Some(found) = target.cached(self.received.now) else {
+                // The inline forwarder would send the question whose answer is cached.
+                *missed = None;
+                return Pending(self.pending_query(Answerer::Forward));
+            };
+            answer = check.join(answer, target, found);
+            check.origin = ChainOrigin::Followed;
+        }
+
+        let ForwardAnswer {
+            mut message, ede, ..
+        } = answer;
+        match self.check_cached(&message, policy, request) {
+            Ok(max_ttl) => message.map_ttls(|ttl| ttl.min(max_ttl)),
+            Err(blocked) => return Done(blocked::write(out, self.query, &self.params, blocked)),
+        }
+        let upstream_block = message.block_sign();
+        check.apply(&mut message);
+        let rcode = relay::write(out, self.query, &self.params, &message, ede);
+        Done(QueryOutcome {
+            upstream_block,
+            ..QueryOutcome::new(Answerer::Cache, rcode).with_ede(ede)
+        })
+    }
+
+    /// Returns the largest TTL for a cached response, or the response with which `policy` blocks it.
+    #[inline(always)]
+    fn check_cached(
+        &self,
+        message: &Message,
+        policy: Option<&dyn ForwardPolicy>,
+        request: &DnsRequest<'_>,
+    ) -> Result<u32, BlockedResponse> {
+        let max_ttl = self.ttl_limit([], AnswerKind::forwarded(message));
+        match policy.map(|policy| policy.check_response(request, message)) {
+            None | Some(ResponseVerdict::Pass) => Ok(max_ttl),
+            Some(ResponseVerdict::LimitTtl(ttl)) => Ok(max_ttl.min(ttl)),
+            Some(ResponseVerdict::Block(blocked)) => Err(blocked),
         }
     }
 
