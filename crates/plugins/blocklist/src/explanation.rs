@@ -10,7 +10,7 @@ use portolan_corefile::position::SourcePosition;
 use portolan_filtering::load::ListLine;
 use portolan_household::Audience;
 use portolan_household::rule::Rule;
-use portolan_proto::{Name, Rtype};
+use portolan_proto::{Message, Name, Rtype};
 
 pub(crate) use self::find::explain;
 
@@ -28,6 +28,8 @@ pub(crate) struct BlockExplainQuery {
     /// Whether the trace was blocked. If so, and the name itself is not, the answer is taken from
     /// the cache or an upstream to find the alias or the address that is.
     pub(crate) is_blocked: bool,
+    /// The answer, if an alias was followed into a forwarded zone, so that no single upstream has it.
+    pub(crate) followed_answer: Option<Message>,
 }
 
 /// The effect of the `blocklist` directives on one query.

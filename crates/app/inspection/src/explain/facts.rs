@@ -135,8 +135,8 @@ pub(crate) struct ForwardingFacts {
     pub(crate) forward: Option<String>,
     /// The reason why this server itself failed the query after forwarding it.
     pub(crate) forward_failure: Option<String>,
-    /// A local name in the upstream's CNAME chain whose local records differ.
-    pub(crate) bypassed: Option<BypassedLocalName>,
+    /// A name in the upstream's CNAME chain that this server resolves differently.
+    pub(crate) bypassed: Option<PublicAliasTarget>,
 }
 
 /// Details of a directive that has only addresses for a name but answers all query types for it,
@@ -147,13 +147,19 @@ pub(crate) struct HiddenRecordTypes {
     pub(crate) lacks_fallthrough: bool,
 }
 
-/// A local name in the CNAME chain of a forwarded answer, whose local records were bypassed.
+/// A name in the CNAME chain of a forwarded answer that this server resolves differently.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct BypassedLocalName {
-    /// The local name that occurs in the upstream's CNAME chain.
-    pub(crate) name: String,
-    /// The record values that this server returns when the name is queried directly.
-    pub(crate) values: Vec<String>,
+pub(crate) enum PublicAliasTarget {
+    /// A local name, whose records were bypassed.
+    Local {
+        name: String,
+        /// The record values that this server returns when the name is queried directly.
+        values: Vec<String>,
+    },
+    /// A name in a forwarded zone, whose upstream was bypassed.
+    Forwarded(String),
+    /// A name that is looked up in its forwarded zone.
+    Followed(String),
 }
 
 /// A name in a zone whose existence changes the answer for another (RFC 4592 §2.2).
@@ -357,6 +363,10 @@ pub(crate) struct UpstreamFacts {
     pub(crate) address: String,
     /// A phrase such as "times out" if the upstream is failing.
     pub(crate) failure: Option<String>,
+    /// The response code with which it fails, if it responds.
+    pub(crate) failure_code: Option<Rcode>,
+    /// Whether it is asked only while the others are out of service.
+    pub(crate) is_backup: bool,
 }
 
 impl UnservedNameReason {

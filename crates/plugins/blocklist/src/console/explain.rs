@@ -84,6 +84,7 @@ pub(super) async fn explain(
         qtype: trace.effective_type,
         client: request.client,
         is_blocked,
+        followed_answer: trace.followed_answer.clone(),
     };
     let subject = BlockingSubject {
         name: display_name(&query.name),

@@ -48,7 +48,7 @@ pub(crate) async fn explain(
         QueryDecision::Pass => {}
     }
     if query.is_blocked
-        && let Ok(response) = policy.upstreams.query(&query.name, query.qtype).await
+        && let Some(response) = checked_answer(policy, query).await
         && let Some(found) = explain_answer(&filter, query, &response, reads).await
     {
         return Some(found);
@@ -72,6 +72,14 @@ pub(crate) async fn explain(
             overridden,
         },
     })
+}
+
+/// Returns the answer that the policy has checked, from the trace, the cache or an upstream.
+async fn checked_answer(policy: &BlocklistPolicy, query: &BlockExplainQuery) -> Option<Message> {
+    match &query.followed_answer {
+        Some(answer) => Some(answer.clone()),
+        None => policy.upstreams.query(&query.name, query.qtype).await.ok(),
+    }
 }
 
 async fn explain_answer(

@@ -5,7 +5,7 @@ use portolan_proto::Rtype;
 use portolan_server::PassReason;
 
 use super::{MAX_VALUES, QueryDiagnosis};
-use crate::explain::facts::{BypassedLocalName, LocalRecordPresence, QueryFacts};
+use crate::explain::facts::{LocalRecordPresence, PublicAliasTarget, QueryFacts};
 use crate::items::AnswerCause;
 use crate::text::{join_abridged, join_list};
 
@@ -13,10 +13,32 @@ impl QueryFacts {
     /// Diagnoses a forwarded answer whose CNAME chain contains a name for which this server has
     /// different records. Returns `None` if there is no such name.
     pub(super) fn public_alias(&self) -> Option<QueryDiagnosis> {
-        let BypassedLocalName {
-            name: target,
-            values,
-        } = self.forwarding.bypassed.as_ref()?;
+        let text = match self.forwarding.bypassed.as_ref()? {
+            PublicAliasTarget::Local { name, values } => {
+                return Some(self.diagnose_bypassed(name, values));
+            }
+            PublicAliasTarget::Forwarded(target) => format!(
+                "Its public CNAME leads to {target}, in a zone that forward names. The public \
+                 upstream does not deny that name, so its answer is used."
+            ),
+            PublicAliasTarget::Followed(target) => format!(
+                "Its public CNAME leads to {target}. The public upstream denies that name, so it \
+                 is looked up in the zone that forward names."
+            ),
+        };
+        let text = match &self.forwarding.forward_failure {
+            Some(failure) => format!("{text} No upstream answered: {failure}."),
+            None => text,
+        };
+        Some(QueryDiagnosis::new(
+            AnswerCause::PublicAlias,
+            self.answer_title(),
+            text,
+        ))
+    }
+
+    /// Diagnoses an answer whose CNAME chain bypasses the local name `target`, which has `values`.
+    fn diagnose_bypassed(&self, target: &str, values: &[String]) -> QueryDiagnosis {
         let name = &self.name;
         let local = if values.is_empty() {
             format!("no {} record", self.rtype)
@@ -31,10 +53,7 @@ impl QueryFacts {
             "Make {name} a local name too: add it to the container label or the hosts file line \
              that defines {target}."
         );
-        Some(
-            QueryDiagnosis::new(AnswerCause::PublicAlias, self.answer_title(), text)
-                .with_remedy(remedy),
-        )
+        QueryDiagnosis::new(AnswerCause::PublicAlias, self.answer_title(), text).with_remedy(remedy)
     }
 
     /// Diagnoses a query that is left to the upstreams although a local name matches it.

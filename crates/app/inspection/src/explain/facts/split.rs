@@ -3,11 +3,10 @@
 use std::collections::BTreeSet;
 
 use portolan_namespace::is_in_public_domain;
-use portolan_proto::{Name, Qname, Rcode, Rtype};
-use portolan_server::{AnswerRecord, QueryTrace, QueryTraceRequest, Server};
-use portolan_table::MAX_CHAIN;
+use portolan_proto::{Qname, Rcode, Rtype};
+use portolan_server::{PublicAlias, QueryTrace, QueryTraceRequest, Server};
 
-use super::{BypassedLocalName, HiddenRecordTypes};
+use super::{HiddenRecordTypes, PublicAliasTarget};
 use crate::active::block::ActiveServerBlock;
 use crate::text::display_name;
 
@@ -45,42 +44,41 @@ pub(crate) fn hidden_types(
     is_hidden.then_some(HiddenRecordTypes { lacks_fallthrough })
 }
 
-/// Returns the first name in the CNAME chain of a forwarded answer for which this server has other
-/// records than the upstream.
+/// Returns the first target in the CNAME chain of a forwarded answer that this server resolves
+/// differently. A local name counts only if its records are not those of the upstream.
 pub(crate) fn bypassed(
     server: &Server,
     trace_request: &QueryTraceRequest,
     trace: &QueryTrace,
-) -> Option<BypassedLocalName> {
-    if !is_forwarded(trace) || trace_request.qtype == Rtype::CNAME {
-        return None;
-    }
-    let answers = trace.answers();
-    let values = |records: &[AnswerRecord]| -> BTreeSet<String> {
-        records
+) -> Option<PublicAliasTarget> {
+    let name = match trace.public_alias.as_ref()? {
+        PublicAlias::Local(name) => name,
+        PublicAlias::Forwarded(name) => {
+            return Some(PublicAliasTarget::Forwarded(display_name(name)));
+        }
+        PublicAlias::Followed(name) => {
+            return Some(PublicAliasTarget::Followed(display_name(name)));
+        }
+    };
+    let values = |trace: &QueryTrace| -> BTreeSet<String> {
+        trace
+            .answers()
             .iter()
             .filter(|record| record.rtype == trace_request.qtype)
             .map(|record| record.value.trim_end_matches('.').to_owned())
             .collect()
     };
-    answers
-        .iter()
-        .filter(|record| record.rtype == Rtype::CNAME)
-        .take(MAX_CHAIN)
-        .find_map(|alias| {
-            let target = QueryTraceRequest {
-                qname: alias.value.parse::<Name>().ok()?,
-                ..trace_request.clone()
-            };
-            let local = server.trace(&target, Some(trace.listener))?;
-            let is_local = !is_forwarded(&local) && !local.is_special && local.blocked.is_none();
-            let local_values = values(&local.answers());
-            let differs = local.rcode() == Some(Rcode::NOERROR) && local_values != values(&answers);
-            (is_local && differs).then(|| BypassedLocalName {
-                name: display_name(&target.qname),
-                values: local_values.into_iter().collect(),
-            })
-        })
+    let target = QueryTraceRequest {
+        qname: name.clone(),
+        ..trace_request.clone()
+    };
+    let local = server.trace(&target, Some(trace.listener))?;
+    let local_values = values(&local);
+    let differs = local.rcode() == Some(Rcode::NOERROR) && local_values != values(trace);
+    (differs && !is_forwarded(&local)).then(|| PublicAliasTarget::Local {
+        name: display_name(name),
+        values: local_values.into_iter().collect(),
+    })
 }
 
 fn is_forwarded(trace: &QueryTrace) -> bool {

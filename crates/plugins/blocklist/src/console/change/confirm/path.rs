@@ -73,6 +73,7 @@ pub(super) fn obstacle(
             qtype: trace.effective_type,
             client: device.after.address,
             is_blocked: true,
+            followed_answer: trace.followed_answer,
         }))
     };
     let causes: Vec<_> = devices
