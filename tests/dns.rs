@@ -20,6 +20,7 @@ mod forward;
 mod forward_lists;
 mod forwarding_loop;
 mod half_open;
+mod home_upstreams;
 mod hostile;
 mod hosts;
 mod impairment;
@@ -32,6 +33,8 @@ mod nat64;
 mod niceness;
 mod other_types;
 mod pipeline;
+mod private_domains;
+mod public_aliases;
 
 mod rewrite;
 pub(crate) mod router;

@@ -39,6 +39,19 @@ fn dns64_gives_its_prefix_without_the_upstream() -> anyhow::Result<()> {
 }
 
 #[test]
+fn a_translated_address_in_home_arpa_has_a_short_ttl_from_the_first_answer() -> anyhow::Result<()> {
+    let upstream = ScriptedUpstream::answering(300)?;
+    let router = format!("forward home.arpa {}", upstream.addr());
+    let server = start(&upstream, &format!("{DNS64}\ncache\n{router}"))?;
+    for _ in 0..2 {
+        let response = server.udp().query("nas.home.arpa", RecordType::AAAA)?;
+        assert_eq!(addresses(&response), ips(&["2001:db8:64::c000:201"]));
+        assert_eq!(response.answers[0].ttl, 30);
+    }
+    Ok(())
+}
+
+#[test]
 fn the_upstream_gets_the_delegation_and_without_dns64_the_name() -> anyhow::Result<()> {
     for (lines, rtype) in [(DNS64, RecordType::DS), ("", RecordType::AAAA)] {
         let upstream = ScriptedUpstream::answering(60)?;

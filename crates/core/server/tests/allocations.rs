@@ -16,7 +16,7 @@ use portolan_forward::{
     CacheConfig, CacheMetricLabels, ForwardConfig, ForwardContext, ForwardStanza, Resolver,
     ResponseCache, UpstreamConfig,
 };
-use portolan_proto::{Name, Rdata};
+use portolan_proto::{Name, Rdata, Rtype};
 use portolan_runtime::Tasks;
 use portolan_server::{
     ClientLimits, ForwardedZones, ListenAddr, ListenerRouting, LocalRecordLayer,
@@ -28,7 +28,7 @@ use portolan_table::{
     TableLayerOptions,
 };
 use portolan_testkit::process::free_port;
-use portolan_testkit::upstream::FakeUpstream;
+use portolan_testkit::upstream::{FakeUpstream, ReceivedQuery, ReplyBuilder, UpstreamAction};
 use portolan_zone::{InputFile, Zone, ZoneMap};
 use prometheus::Registry;
 use stats_alloc::{INSTRUMENTED_SYSTEM, Region, StatsAlloc};
@@ -59,7 +59,7 @@ fn a_simple_query_allocates_nothing() {
         (Some(Ipv6Addr::LOCALHOST.into()), free_port()),
         (None, free_port()),
     ];
-    let upstream = runtime.block_on(FakeUpstream::answering()).unwrap();
+    let upstream = runtime.block_on(FakeUpstream::start(reply)).unwrap();
     let resolver = runtime.block_on(resolver(&upstream));
     let routings =
         listeners.map(|(ip, port)| (listener(ip, port), routing(&families, &resolver, port)));
@@ -89,7 +89,7 @@ fn a_simple_query_allocates_nothing() {
             assert!(is_none, "{what} from {ip}: {seen:?}");
         }
     }
-    assert_eq!(upstream.count(), 2, "one question without OPT, one with DO");
+    assert_eq!(upstream.count(), 3, "without OPT, with DO, and the alias");
     assert!(runtime.block_on(server.shut_down(Duration::from_secs(5))));
 }
 
@@ -114,6 +114,7 @@ fn queries() -> Vec<(&'static str, Vec<u8>, u8)> {
         ),
         ("from the cache", query(b"\x01a\x07example\x00", 1, &[]), 1),
         ("with OPT", query(b"\x01A\x07example\x00", 1, &opt), 1),
+        ("alias", query(b"\x03www\x07example\x00", 1, &[]), 2),
         (
             "no query",
             b"\x00\x07\x01\x00\x00\x02\0\0\0\0\0\0".to_vec(),
@@ -161,6 +162,19 @@ fn listener(ip: Option<IpAddr>, port: u16) -> ListenAddr {
         port,
         scheme: ServerBlockScheme::Dns,
     }
+}
+
+/// Answers with an address, which `www.example` gets through an alias.
+fn reply(query: &ReceivedQuery) -> UpstreamAction {
+    let address = [192, 0, 2, 1];
+    if query.qname.to_string() != "www.example." {
+        return ReplyBuilder::to(query).a(address, 300).send();
+    }
+    let target: Name = "edge.example.net".parse().expect("a valid name");
+    ReplyBuilder::to(query)
+        .answer(Rtype::CNAME, 300, target.as_wire())
+        .answer_of(&target, Rtype::A, 300, &address)
+        .send()
 }
 
 /// Builds a caching resolver with one upstream.

@@ -1,5 +1,6 @@
 mod client_lookup;
 mod forwarding;
+mod public_aliases;
 mod updates;
 mod zones;
 

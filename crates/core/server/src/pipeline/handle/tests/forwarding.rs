@@ -82,7 +82,7 @@ pub(super) async fn respond(
 
 /// Runs a query through the fast path, asserts that it is routed to the upstreams, and continues it
 /// there.
-fn forward_via_fast_path(
+pub(super) fn forward_via_fast_path(
     shared: &ServerState,
     routing: &ListenerRouting,
     received: &ReceivedMessage<'_>,
