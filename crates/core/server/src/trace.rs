@@ -362,7 +362,7 @@ impl QueryTrace {
                 .and_then(|block| block.resolver()?.peek(&target.question, now()));
             match (&mut self.cached, &found) {
                 (Some(entry), Some(found)) => {
-                    entry.remaining = entry.remaining.min(found.remaining)
+                    entry.remaining = entry.remaining.min(found.remaining);
                 }
                 _ => self.cached = None,
             }
