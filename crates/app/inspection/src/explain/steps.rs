@@ -73,6 +73,7 @@ pub(crate) fn steps(collected: &CollectedQueryFacts, trace: &QueryTrace) -> Vec<
     for (name, written) in &block.stages {
         let is_repeated = steps.last().is_some_and(|step| step.step == *name);
         let kind = QueryStepKind::classify(block, name);
+        let answering = block.answering_location(name, trace);
         let summary = match kind {
             QueryStepKind::Layers if !is_repeated => {
                 let (result, text) = local_summary(collected, trace, block, name, is_answered);
@@ -104,7 +105,7 @@ pub(crate) fn steps(collected: &CollectedQueryFacts, trace: &QueryTrace) -> Vec<
                 )
             }
             // Repeated lines of such a directive form a single step, with the one that answers or else all.
-            _ if is_repeated && block.answering_location(name, trace).is_some() => continue,
+            _ if is_repeated && answering.is_some() => continue,
             _ if is_repeated && let Some(step) = steps.last_mut() => {
                 step.written = step
                     .written
@@ -131,9 +132,7 @@ pub(crate) fn steps(collected: &CollectedQueryFacts, trace: &QueryTrace) -> Vec<
         };
         let location = match kind {
             QueryStepKind::Forward => block.forward_location(stanza - 1, &trace.effective_name),
-            _ => block
-                .answering_location(name, trace)
-                .or_else(|| pool_location(collected, block, name)),
+            _ => answering.or_else(|| pool_location(collected, block, name)),
         };
         steps.push(ExplanationStep {
             step: (*name).to_owned(),
