@@ -6,7 +6,9 @@ mod estimates;
 mod fixture;
 mod growth;
 mod inputs;
+mod lists;
 mod maxima;
+mod shortage;
 
 use std::fs::File;
 

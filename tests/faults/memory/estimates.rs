@@ -94,6 +94,12 @@ fn the_estimate_of_a_hosts_file_is_close() -> anyhow::Result<()> {
 
 #[test]
 #[ignore = "needs cgroups, cpu-time"]
+fn the_estimate_of_a_block_list_is_close() -> anyhow::Result<()> {
+    compare(125_000, true, |count| Ok(inputs::block_list(0, count)))
+}
+
+#[test]
+#[ignore = "needs cgroups, cpu-time"]
 fn the_estimate_of_a_zone_is_close() -> anyhow::Result<()> {
     compare(8_000, false, |count| Ok(inputs::zone(count)))
 }

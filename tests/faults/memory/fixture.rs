@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
 use portolan_testkit::http::{self, HttpRequest};
-use portolan_testkit::process::{ProcessBuilder, Signal};
+use portolan_testkit::process::{ProcessBuilder, Signal, TestProcess};
 use portolan_testkit::program::require_root;
-use portolan_testkit::wait::{eventually_within, pause};
+use portolan_testkit::wait::{eventually, eventually_within, pause};
 use tempfile::TempDir;
 
 use super::inputs::Input;
@@ -209,10 +209,16 @@ impl LimitedServer {
 
     /// Writes the files of an input, and returns its Corefile.
     fn prepare(&self, input: &Input) -> anyhow::Result<String> {
+        self.write_files(input)?;
+        Ok(self.with_directory(&(corefile(&input.directives) + &input.blocks)))
+    }
+
+    /// Writes the files of an input, without a reload.
+    pub(super) fn write_files(&self, input: &Input) -> anyhow::Result<()> {
         for (name, content) in &input.files {
             self.write(name, content)?;
         }
-        Ok(self.with_directory(&(corefile(&input.directives) + &input.blocks)))
+        Ok(())
     }
 
     /// Runs a command, which must succeed or name a limit.
@@ -257,6 +263,23 @@ impl LimitedServer {
         ensure!(status.code().is_some(), "{line}: {status}");
         self.ensure_answers()?;
         Ok((status.success(), command.lines().join("\n")))
+    }
+
+    /// Starts a process beside the server, so that both together use `total` bytes until it is dropped.
+    pub(super) fn fill_memory(&self, total: usize) -> anyhow::Result<TestProcess> {
+        let kib = (total as u64 >> 10).saturating_sub(self.server.process.anonymous_kib()?);
+        // Nothing reads from the pipe, so dd keeps its block.
+        let script = format!("mkfifo pipe && exec dd if=/dev/zero bs={kib}k count=1 1<>pipe");
+        let process = self
+            .group
+            .portolan(Path::new("sh"))?
+            .args(["-c", &script])
+            .start()?;
+        eventually(|| {
+            ensure!(process.anonymous_kib()? >= kib, "the memory is not taken");
+            Ok(())
+        })?;
+        Ok(process)
     }
 
     /// Restores a backup with as many rules below `zone` as the limits allow.
@@ -309,7 +332,7 @@ fn server_command(
 
 /// Returns whether the output of a command, or the status, says that an input is too large.
 fn is_refusal(text: &str) -> bool {
-    [REFUSAL, "_too_large", "of the memory"]
+    [REFUSAL, "_too_large"]
         .iter()
         .any(|words| text.contains(words))
 }

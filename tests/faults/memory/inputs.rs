@@ -118,6 +118,14 @@ pub(super) fn hosts(count: u32) -> Input {
     }
 }
 
+/// A block list of `count` names, which starts after the first `skipped` ones.
+pub(super) fn block_list(skipped: u32, count: u32) -> Input {
+    let name = |number: u32| format!("{:x}.io", skipped + number);
+    Input::new("blocklist @files/list;forward . 127.0.0.1:9")
+        .file("list", lines(count, name))
+        .serving(&name(count))
+}
+
 pub(super) fn zone(count: u32) -> Input {
     Input::new("file @files/zone example.org")
         .file("zone", zone_text(count))

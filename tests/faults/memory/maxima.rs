@@ -88,12 +88,29 @@ fn the_sizes_that_the_manual_promises_are_served() -> anyhow::Result<()> {
             inputs::transferred_signed_zone(80_000)?,
         ),
         ("dynamic records", inputs::dynamic_zone(150_000)),
+        ("names on block lists", inputs::block_list(0, 7_500_000)),
         ("containers", inputs::containers(15_000)?),
         ("Kubernetes objects", inputs::ingresses(40_000)?),
         ("sites", inputs::sites(50_000)),
         ("server blocks", inputs::server_blocks(1_500)),
     ] {
         ensure!(survive(label, &input)? == Outcome::Served, "{label}");
+    }
+    Ok(())
+}
+
+#[test]
+#[ignore = "needs the static binary: just test-packaged"]
+fn a_list_of_half_the_limit_loads_and_is_refreshed() -> anyhow::Result<()> {
+    const COUNT: u32 = 7_500_000;
+    let mut site = start("")?;
+    ensure!(site.load(&inputs::block_list(0, COUNT))? == Outcome::Served);
+    // The second refresh would show memory that the first did not give back.
+    for skipped in [COUNT / 10, COUNT / 5] {
+        let version = inputs::block_list(skipped, COUNT);
+        site.write_files(&version)?;
+        let outcome = while_querying(site.server.ports, || site.await_outcome(&version))?;
+        ensure!(outcome == Outcome::Served, "after {skipped} names");
     }
     Ok(())
 }
