@@ -369,9 +369,10 @@ fn remedy(upstream: &str, cause: &ExchangeErrorKind) -> String {
             )
         }
         ExchangeErrorKind::ServerFailure(Rcode::REFUSED) => format!(
-            "Allow this host's queries on {upstream} (access-control in Unbound, allow-recursion \
-             in BIND) and check that it resolves these names, or use another upstream. If it \
-             serves only its own zones, give those a forward directive of their own."
+            "Use another upstream, in the variable UPSTREAMS if the Corefile has it, as the shipped \
+             ones do, or else in the forward directive. If you run {upstream} yourself, allow this \
+             host's queries there (access-control in Unbound, allow-recursion in BIND), or give \
+             the zones that it serves a forward directive of their own."
         ),
         ExchangeErrorKind::ServerFailure(Rcode::SERVFAIL) => format!(
             "Check the log of {upstream}: its own network or upstreams may be down, or DNSSEC \

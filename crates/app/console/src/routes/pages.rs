@@ -314,7 +314,8 @@ fn upstream_line(upstream: &UpstreamStatus, zones: Option<&[&Name]>) -> Upstream
         let zones: Vec<_> = zones.iter().copied().map(display_name).collect();
         format!("only for {}", join_abridged(&zones, MAX_UPSTREAM_ZONES))
     });
-    let notes: Vec<_> = via.into_iter().chain(purpose).collect();
+    let role = upstream.is_backup.then(|| "backup".to_owned());
+    let notes: Vec<_> = via.into_iter().chain(role).chain(purpose).collect();
     UpstreamStatusLine {
         address: upstream.address.trim_end_matches(":53").to_owned(),
         note: notes.join(", "),

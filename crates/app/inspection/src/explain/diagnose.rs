@@ -4,6 +4,7 @@ mod hold;
 mod local;
 mod special;
 mod split;
+mod upstreams;
 mod zone;
 
 use portolan_docker::SERVICE;
@@ -331,35 +332,12 @@ impl QueryFacts {
             };
             return QueryDiagnosis::new(AnswerCause::Forwarded, self.answer_title(), text);
         }
-        let failures = self.forwarding.upstreams.iter().map(|upstream| {
-            let failure = upstream.failure.as_ref()?;
-            Some(format!("{} {failure}", upstream.address))
-        });
-        if let Some(failures) = failures.collect::<Option<Vec<String>>>() {
-            let text = format!("{}, so clients get SERVFAIL.", join_list(&failures));
-            let many = if failures.len() > 1 {
-                "upstreams"
-            } else {
-                "upstream"
-            };
-            let remedy = format!("Check that this host can reach the {many}.");
+        let upstreams = &self.forwarding.upstreams;
+        if let Some((text, remedy)) = upstreams::outage(upstreams) {
             return QueryDiagnosis::new(AnswerCause::NoUpstream, self.failure_title(), text)
                 .with_remedy(remedy);
         }
-        let order: Vec<&str> = self
-            .forwarding
-            .upstreams
-            .iter()
-            .map(|it| &*it.address)
-            .collect();
-        let text = match &order[..] {
-            [] => String::new(),
-            [only] => format!("The query is sent to {only}."),
-            [first, then @ ..] => format!(
-                "The query is sent to {first} first, then to {}.",
-                then.join(", then to ")
-            ),
-        };
+        let text = upstreams::order(upstreams);
         QueryDiagnosis::new(AnswerCause::Forwarded, self.answer_title(), text)
     }
 

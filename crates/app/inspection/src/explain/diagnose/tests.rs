@@ -531,6 +531,8 @@ fn cached_and_forwarded_answers_are_explained() {
                 .map(|(address, failure)| UpstreamFacts {
                     address: address.to_owned(),
                     failure: failure.map(str::to_owned),
+                    failure_code: None,
+                    is_backup: false,
                 })
                 .into(),
             ..facts().forwarding
