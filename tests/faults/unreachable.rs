@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::net::{IpAddr, SocketAddr, UdpSocket};
-use std::thread::sleep;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
@@ -10,7 +9,7 @@ use hickory_proto::rr::RecordType;
 use portolan_testkit::client::{Query, TIMEOUT};
 use portolan_testkit::netns::VirtualNetwork;
 use portolan_testkit::tls::{CertificateValidity, TestAuthority};
-use portolan_testkit::wait::eventually;
+use portolan_testkit::wait::{eventually, pause};
 
 use crate::console::lists::api_get;
 use crate::dns::upstream::ScriptedUpstream;
@@ -137,7 +136,7 @@ fn answers_that_cannot_be_sent_are_counted_and_reported() -> anyhow::Result<()> 
             for _ in 0..500 {
                 camera.send(&message)?;
                 laptop.send(&message)?;
-                sleep(Duration::from_millis(1));
+                pause(Duration::from_millis(1));
             }
             ensure!(beside_camera.count("client_unreachable") > 0);
             ensure!(on_slow_link.count("send_buffer_full") > 0);
