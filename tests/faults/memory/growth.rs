@@ -32,6 +32,30 @@ fn containers_that_do_not_fit_leave_the_others_their_names() -> anyhow::Result<(
 
 #[test]
 #[ignore = "needs cgroups, idle-cores"]
+fn containers_that_have_fitted_get_their_names_again_after_a_restart() -> anyhow::Result<()> {
+    const COUNT: u32 = 7_000;
+    let limit = LIMIT / 2;
+    let mut site = LimitedServer::start_with(limit, "", &[])?;
+    let input = inputs::containers(COUNT)?;
+    site.load(&input)?;
+    let mut served = Vec::new();
+    for number in (1..=COUNT).step_by(50) {
+        let name = format!("h{number}.example.org");
+        if site.server.ports.address(&name)?.is_some() {
+            served.push(name);
+        }
+    }
+    ensure!(served.len() > 100, "only {} names", served.len());
+
+    site.restart(limit)?;
+    site.await_outcome(&input)?;
+    served
+        .iter()
+        .try_for_each(|name| site.server.ports.await_address(name, [192, 0, 2, 10]))
+}
+
+#[test]
+#[ignore = "needs cgroups, idle-cores"]
 fn a_reload_without_room_for_a_second_watcher_leaves_the_containers_their_names()
 -> anyhow::Result<()> {
     // Under the low limit, so few containers are admitted that they fit twice.

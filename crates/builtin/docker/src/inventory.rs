@@ -28,7 +28,7 @@ use portolan_proto::Name;
 use portolan_table::LoadState;
 
 use self::actions::ContainerInventoryActions;
-use self::admission::MemoryRefusal;
+use self::admission::{MAX_RECOVERY_LISTS, MemoryRefusal};
 use self::clashes::NameClashDetector;
 use self::index::VerdictIndex;
 use self::name_index::NameIndex;
@@ -75,6 +75,8 @@ pub(crate) struct ContainerInventory {
     pub(crate) refused_stopped: Option<MemoryRefusal>,
     /// The first service of the last list that did not fit.
     pub(crate) refused_service: Option<MemoryRefusal>,
+    /// The number of lists that may still bring back containers from before a restart.
+    recovery_lists_left: u32,
     pub(crate) totals: InventoryTotals,
     clashes: NameClashDetector,
     unused_networks: UnusedNetworks,
@@ -104,6 +106,7 @@ impl ContainerInventory {
             refused_running: None,
             refused_stopped: None,
             refused_service: None,
+            recovery_lists_left: 0,
             totals: InventoryTotals::default(),
             clashes: NameClashDetector::default(),
         }
@@ -133,6 +136,7 @@ impl ContainerInventory {
         stored: RowsBySource,
         now: Instant,
     ) -> ContainerInventoryActions {
+        self.recovery_lists_left = MAX_RECOVERY_LISTS;
         let is_stored = |verdict: &Verdict| verdict.hold().is_some_and(Hold::is_stored);
         let mut restored: BTreeMap<_, _> = self
             .verdicts

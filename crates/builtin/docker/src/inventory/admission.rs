@@ -58,6 +58,12 @@ const NAME_BYTES: usize = 650;
 const STORED_BYTES: usize = 2_500;
 const STORED_CONTAINERS: usize = 4_096;
 
+/// The ratio of the estimate of a container to the memory that it takes to list it again.
+const RELIST_DIVISOR: usize = 3;
+
+/// The number of lists over which the containers may be spread after a restart.
+pub(super) const MAX_RECOVERY_LISTS: u32 = 6;
+
 impl ListAdmission {
     /// Returns whether to keep an entry of the list.
     pub(crate) fn admits(&mut self, facts: &ContainerFacts) -> bool {
@@ -110,19 +116,40 @@ impl AdmissionStep {
 impl ContainerInventory {
     /// Returns the filter for a list of running containers that is about to be requested.
     pub(crate) fn list_admission(&self) -> ListAdmission {
-        ListAdmission {
-            known: self.ids_where(Verdict::is_admitted).into_iter().collect(),
-            step: self.admission_step(),
-            is_complete: false,
+        let mut admission = self.regular_admission();
+        // After a restart, stored names and other inputs take memory while the first list arrives, so the
+        // containers that had fitted may need several lists. These keep less memory free than the steps
+        // that admitted them did. Charging that part now also measures the memory before the list takes any.
+        let mut budget = GrowthBudget::default();
+        if self.is_recovering() && budget.spend(self.totals.bytes / RELIST_DIVISOR).is_ok() {
+            admission.step.budget = budget;
         }
+        admission
     }
 
     /// Returns the filter for a list of services that is about to be requested.
     pub(crate) fn service_admission(&self) -> ListAdmission {
-        let mut admission = self.list_admission();
+        let mut admission = self.regular_admission();
         admission.step.config = Arc::new(self.service_config.clone());
         admission.step.extra_bytes = SERVICE_BYTES;
         admission
+    }
+
+    /// Records the first container that a list has left out, and returns the one from before.
+    pub(crate) fn replace_refusal(
+        &mut self,
+        refusal: Option<MemoryRefusal>,
+    ) -> Option<MemoryRefusal> {
+        self.recovery_lists_left = match refusal {
+            Some(_) => self.recovery_lists_left.saturating_sub(1),
+            None => 0,
+        };
+        std::mem::replace(&mut self.refused_running, refusal)
+    }
+
+    /// Returns whether containers that had fitted before a restart may still be missing.
+    pub(crate) fn is_recovering(&self) -> bool {
+        self.recovery_lists_left > 0
     }
 
     /// Returns whether to apply an event. Only one that would add a container may be left out.
@@ -168,6 +195,14 @@ impl ContainerInventory {
             }
         });
         self.refused_stopped = self.refused_stopped.take().or(step.refusal);
+    }
+
+    fn regular_admission(&self) -> ListAdmission {
+        ListAdmission {
+            known: self.ids_where(Verdict::is_admitted).into_iter().collect(),
+            step: self.admission_step(),
+            is_complete: false,
+        }
     }
 
     fn admission_step(&self) -> AdmissionStep {

@@ -322,11 +322,11 @@ impl EngineWatcher {
 
         self.on_lan_networks(list.lan_networks);
         let count_before = self.inventory.totals.containers;
-        let earlier_refusal = std::mem::replace(&mut self.inventory.refused_running, list.refusal);
+        let earlier_refusal = self.inventory.replace_refusal(list.refusal);
         let mut actions = self.inventory.handle_list(list.containers, now());
         actions.has_changed = true;
         // The memory may have been short only for a moment, as while the stored names are restored.
-        if self.inventory.totals.containers > count_before {
+        if self.inventory.is_recovering() || self.inventory.totals.containers > count_before {
             self.retry_refused(&mut requests.lists);
         }
         // The event of a container that did not fit was left out, and is not missing.
