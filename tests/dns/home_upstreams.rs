@@ -49,7 +49,7 @@ fn a_house_that_quad9_refuses_is_answered_by_the_encrypted_backup() -> anyhow::R
 }
 
 #[test]
-fn such_a_house_can_set_its_clock_and_sends_no_other_name_in_the_clear() -> anyhow::Result<()> {
+fn a_refused_house_can_set_its_clock_and_sends_no_other_name_in_the_clear() -> anyhow::Result<()> {
     let home = Home::start(refuse, CertificateValidity::Future, None)?;
     ensure!(!home.resolves("www.example.net")?);
     ensure!(home.resolves("pool.ntp.org")?, "{}", home.server.output());

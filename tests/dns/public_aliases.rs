@@ -194,7 +194,7 @@ fn rebinding_protection_applies_to_a_followed_alias_and_explain_says_so() -> any
     let at = format!("--at=portolan/{}", server.ports.dns);
     let followed = format!(
         "{exempt} is 100.64.0.5. Its public CNAME leads to nas.vpn.example.org. The public \
-         upstream denies that name, so it is looked up in the zone that forward names."
+         upstream denies that name, so it is looked up in its forwarded zone."
     );
     let rejected = alias_of("tv.vpn.example.org");
     // The second time, the answers are in the cache.

@@ -120,7 +120,7 @@ impl FileMonitor {
     }
 
     /// Makes a later scan return a file again, because its content has turned out not to fit into the memory.
-    /// The attempt has taken the time `cost`. This is for content that is parsed after the scan.
+    /// `cost` is the time that the attempt took. This is for content that is parsed after the scan.
     pub fn retry_later(&mut self, path: &str, cost: Duration) {
         self.files.retry_later(path, cost, clock::now());
     }
@@ -172,7 +172,7 @@ impl FileMonitor {
     /// Cancel safe as long as the caller scans after dropping the future.
     pub async fn wait_for_change(&self) {
         let Some(reload) = self.target.reload else {
-            // Even a file that is to be read only once has not been read while it does not fit.
+            // A file that did not fit into the memory is tried again even if reloading is off.
             return clock::sleep_until(self.files.retry_deadline()).await;
         };
         let now = Instant::now();

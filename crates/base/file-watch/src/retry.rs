@@ -20,7 +20,7 @@ const USUAL_MAX_DELAY: Duration = Duration::from_mins(1);
 const COST_FACTOR: u32 = 100;
 
 impl MemoryRetry {
-    /// Returns the delay after an attempt that was refused, and has taken the time `cost`.
+    /// Returns the delay after a refused attempt. `cost` is the time that the attempt took.
     pub fn next_delay(&mut self, cost: Duration) -> Duration {
         let max_delay = USUAL_MAX_DELAY.max(cost.saturating_mul(COST_FACTOR));
         self.last_delay = self

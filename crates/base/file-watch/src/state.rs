@@ -96,7 +96,7 @@ pub(crate) enum FileReadStatus {
     Read(FileVersion),
     /// The file cannot be read.
     Failed(PathErrorKind),
-    /// The file does not fit into the memory, which has taken this time to find out.
+    /// The file does not fit into the memory. The duration is the time that the attempt took.
     Refused(NotEnoughMemory, Duration),
 }
 
@@ -280,7 +280,7 @@ impl FileTracker {
         }
     }
 
-    /// Makes the next scan read every file and treat its content as new.
+    /// Makes the next scan read every file and treat its content as new. That cancels scheduled retries.
     pub(crate) fn forget(&mut self) {
         for entry in self.entries.values_mut() {
             entry.forgotten = true;

@@ -213,3 +213,46 @@ fn link_attributes(index: u32) -> Option<Vec<u8>> {
     let link = socket.get(RTM_GETLINK, &request).ok()?;
     link.get(LINK_HEADER_LEN..).map(<[u8]>::to_vec)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn loopback_is_not_veth() {
+        assert_ne!(interface_kind("lo").as_deref(), Some("veth"));
+        assert_eq!(interface_kind("no such interface"), None);
+    }
+
+    #[test]
+    fn temporary_address_is_replaced_by_a_stable_one_on_its_interface() {
+        let address = |text: &str, interface: &str, is_stable| HostInterfaceAddress {
+            is_stable,
+            ..HostInterfaceAddress::new(interface, text.parse::<IpAddr>().unwrap().into())
+        };
+        let host = HostAddressSnapshot {
+            uplinks: Vec::new(),
+            addresses: vec![
+                address("192.0.2.1", "eth0", true),
+                address("fe80::1", "eth0", true),
+                address("2001:db8::99", "eth0", false),
+                address("2001:db8::1", "eth0", true),
+                address("2001:db8::98", "eth1", false),
+            ],
+            routed: Vec::new(),
+        };
+        for (routed, expected) in [
+            ("2001:db8::99", Some("2001:db8::1")),
+            ("2001:db8::1", Some("2001:db8::1")),
+            ("2001:db8::98", None),
+            ("192.0.2.1", Some("192.0.2.1")),
+        ] {
+            let expected: Option<IpAddr> = expected.map(|text| text.parse().unwrap());
+            assert_eq!(
+                host.stable_equivalent(routed.parse().unwrap()),
+                expected,
+                "{routed}"
+            );
+        }
+    }
+}

@@ -6,7 +6,7 @@ use portolan_proto::Name;
 
 use crate::is_public_suffix;
 
-/// The number of domains that are remembered. With that many, all that are not public count.
+/// The number of domains that are remembered. Once it is reached, every domain that is not public counts.
 const MAX_DOMAINS: usize = 64;
 
 /// The top-level domains that are not public, and in which this process has had local names.

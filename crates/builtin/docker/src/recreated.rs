@@ -26,7 +26,8 @@ struct RecreationState {
     awaits_store: bool,
     /// What each recreated container may have from the images of its predecessors.
     copied: BTreeMap<ContainerId, ImageDefaults>,
-    /// What each container that has made room has inherited, by the name that it has given up.
+    /// What each container that was renamed to `NAME-old` has from its images, by `NAME`. It is not
+    /// stored, so a change to it wakes no subscriber.
     vacated: BTreeMap<Arc<str>, ImageDefaults>,
 }
 
@@ -36,7 +37,7 @@ const OLD_SUFFIX: &str = "-old";
 /// Maximum number of recreated containers, and of those that are being replaced.
 const MAX_RECREATED: usize = 4_096;
 
-/// The time for which a disk that hangs delays the first connection to the engine.
+/// The longest time that the first connection to the engine waits for the state directory.
 const STORE_WAIT: Duration = Duration::from_secs(5);
 
 impl RecreatedContainers {

@@ -131,7 +131,7 @@ impl ListLoadError {
         )
     }
 
-    /// Returns whether the list did not fit into the memory, and no more is free now than it had.
+    /// Returns whether the list did not fit into the memory, and no more is free now than at that time.
     pub fn still_lacks_memory(&self) -> bool {
         let Self::OutOfMemory(error) = self else {
             return false;

@@ -90,7 +90,7 @@ impl RuleSet {
         self.patterns.len()
     }
 
-    /// Returns the same rules with less memory of their previous version, or `None` if they have none left.
+    /// Returns the same rules with one more shard compacted, or `None` if all shards are compact.
     pub(crate) fn compact_step(&self) -> Option<Self> {
         Some(Self {
             entries: self.entries.compact_shard()?,

@@ -20,8 +20,8 @@
 //!
 //! [`forward_setup`] and [`cache_setup`] parse the two directives.
 //!
-//! The crate does not listen for clients and does not know local names. It looks at a client only
-//! to check the address ranges that a stanza serves.
+//! The crate does not listen for clients, and knows only the top-level domains of local names. It
+//! looks at a client only to check the address ranges that a stanza serves.
 
 #![forbid(unsafe_code)]
 
@@ -69,7 +69,7 @@ pub use problems::{LOOP, NO_UPSTREAM};
 pub use question::{Question, Transport};
 pub use resolver::loops::QueryOrigin;
 pub use resolver::{ForwardPreview, ImmediateAnswer, Resolver, UnfinishedQuery};
-pub use single_label::{SINGLE_LABEL_ZONE, matches as is_single_label};
+pub use single_label::SINGLE_LABEL_ZONE;
 pub use sockets::SocketBudget;
 pub use stanza::error::StanzaBuildError;
 pub use stanza::maintenance::{PreviousForwardStanzas, UnstartedForwardStanza};

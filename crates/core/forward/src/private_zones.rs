@@ -14,9 +14,9 @@ pub const LONGEST_DEFAULT_PRIVATE_ZONE: usize = b"\x0blocaldomain\0".len();
 /// The root, in wire form.
 const ROOT: &[u8] = b"\0";
 
-/// Returns whether a name is private, if this server has it.
+/// Returns whether a local name is private.
 ///
-/// Its top-level domain then has a local name, so it need not be looked up among those that do.
+/// The name itself shows that its top-level domain has a local name, so any domain that is not public counts.
 pub fn is_private_local_name(qname: &Qname, qtype: Rtype) -> bool {
     special_use::zone(qname).is_some_and(SpecialUseZone::has_private_names)
         || private_zone(qname.as_wire(), qtype, |label| !is_public_suffix(&[label])).is_some()
@@ -24,7 +24,7 @@ pub fn is_private_local_name(qname: &Qname, qtype: Rtype) -> bool {
 
 /// Returns the apex of the private zone that contains a name, apart from the zones that an RFC
 /// reserves. Both are in lower-case wire form, and the names without a dot have the root.
-/// `is_own_domain` gets a top-level label.
+/// `is_own_domain` says whether the top-level domain with a label is one of this network's own.
 #[inline]
 pub(crate) fn private_zone(
     name: &[u8],

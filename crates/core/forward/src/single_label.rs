@@ -12,7 +12,7 @@ pub(crate) const WIRE: &[u8] = b"\x0csingle-label\0";
 ///
 /// Top-level domains have one label too, so the types with which validators walk the tree do not count.
 #[inline]
-pub fn matches(name: &[u8], qtype: Rtype) -> bool {
+pub(crate) fn matches(name: &[u8], qtype: Rtype) -> bool {
     let is_one_label = name
         .first()
         .is_some_and(|length| usize::from(*length) + 2 == name.len());

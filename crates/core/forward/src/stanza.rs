@@ -441,7 +441,7 @@ impl ForwardStanza {
         })
     }
 
-    /// Repeats the query `main` at `backups`.
+    /// Sends the question of `main` to `backups`.
     async fn query_backups(
         &self,
         main: &HedgedUpstreamQuery<'_, impl LateAnswerHandler>,

@@ -409,8 +409,7 @@ impl RuntimeServerBlock {
         self.listener_routes.get_or_init(|| Arc::downgrade(routes));
         self.gets_all_queries.get_or_init(|| {
             // The longest zones come first.
-            let first = routes.iter().next();
-            first.is_some_and(|(zone, block)| {
+            routes.iter().next().is_some_and(|(zone, block)| {
                 zone.is_root() && std::ptr::eq(&**block, self) && self.view().matches_all()
             })
         });

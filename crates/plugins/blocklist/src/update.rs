@@ -139,7 +139,7 @@ impl ListUpdater {
     /// Frees what is left of the previous version.
     async fn compact(&mut self) {
         while let Some(replaced) = self.replaced.take() {
-            // A reader of replaced rules would keep each part in the memory beside its copy.
+            // While a reader holds the replaced rules, each compacted shard would be in the memory twice.
             while replaced.strong_count() > 0 {
                 sleep(READER_POLL_INTERVAL).await;
             }

@@ -281,8 +281,8 @@ impl ActiveServerBlock {
             .map(|(_, written)| written.clone())
     }
 
-    /// Returns the location of the directive with this name that answers a query, if it is a `template`.
-    /// All templates of a block are one stage in the trace.
+    /// Returns the location of the template that answers a query, or `None` if `directive` is not
+    /// `template`. The trace does not show which one it is, because all templates of a block are one stage.
     pub(crate) fn answering_location(&self, directive: &str, trace: &QueryTrace) -> Option<String> {
         if DirectiveKind::from_name(directive) != DirectiveKind::Template {
             return None;

@@ -136,7 +136,7 @@ pub(crate) struct ForwardingFacts {
     /// The reason why this server itself failed the query after forwarding it.
     pub(crate) forward_failure: Option<String>,
     /// A name in the upstream's CNAME chain that this server resolves differently.
-    pub(crate) bypassed: Option<PublicAliasTarget>,
+    pub(crate) alias_target: Option<PublicAliasTarget>,
 }
 
 /// Details of a directive that has only addresses for a name but answers all query types for it,

@@ -104,7 +104,8 @@ pub(crate) fn steps(collected: &CollectedQueryFacts, trace: &QueryTrace) -> Vec<
                     "looks up A records and translates them to AAAA".to_owned(),
                 )
             }
-            // Repeated lines of such a directive form a single step, with the one that answers or else all.
+            // Repeated lines of such a directive form a single step. It names the line that answers,
+            // or else all of them.
             _ if is_repeated && answering.is_some() => continue,
             _ if is_repeated && let Some(step) = steps.last_mut() => {
                 step.written = step

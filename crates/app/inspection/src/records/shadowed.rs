@@ -1,4 +1,4 @@
-//! Finds the sources whose name another directive answers in their place.
+//! Finds the sources that lose a name to an earlier directive.
 
 use portolan_proto::Name;
 use portolan_table::RecordServingStatus;

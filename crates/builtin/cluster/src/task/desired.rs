@@ -42,7 +42,7 @@ impl LocalDesiredRecords {
         }
     }
 
-    /// Watches the records to publish of those of the `attachments` that are published.
+    /// Watches the desired records of each attachment that has reached the stage `Published`.
     pub(super) fn follow(&mut self, attachments: &[Arc<TableAttachmentState>]) {
         let published: Vec<_> = attachments
             .iter()
@@ -139,9 +139,9 @@ fn merge<'a>(parts: impl Iterator<Item = &'a DesiredRecordsBySource>) -> Desired
             let mut all: Vec<_> = known.iter().chain(records.iter()).collect();
             all.sort_by_key(|record| &record.name);
             let mut distinct = Vec::new();
-            for rivals in all.chunk_by(|one, other| one.name == other.name) {
+            for same_name in all.chunk_by(|one, other| one.name == other.name) {
                 let start = distinct.len();
-                for &record in rivals {
+                for &record in same_name {
                     if !distinct[start..].contains(record) {
                         distinct.push(record.clone());
                     }

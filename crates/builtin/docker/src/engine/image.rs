@@ -21,7 +21,7 @@ pub(super) struct ImageDescription {
     has_triggers: bool,
 }
 
-/// The way in which an image has got its name.
+/// The way in which an image got its name.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum ImageNaming {
     /// It has none, like the steps of a build.

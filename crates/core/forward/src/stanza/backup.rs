@@ -1,7 +1,8 @@
 //! Turns to the upstreams that are written as `backup=`, while all main ones are out of service.
 //!
-//! A name that the main upstreams are slow for, fail or refuse is no reason: the backups belong to
-//! another provider, who should see no name in normal times and who may not block the same ones.
+//! The backups do not get a name merely because the main upstreams are slow for it, fail it or refuse
+//! it. They belong to another provider, who should see no name in normal times and who may not block
+//! the same ones.
 //!
 //! The main upstreams keep getting the queries meanwhile. A congested line makes them look silent,
 //! and their answer is then still the first to arrive.

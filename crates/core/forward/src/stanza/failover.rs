@@ -35,8 +35,8 @@ pub(super) fn is_final_rcode(failover: &[Rcode], rcode: Rcode) -> bool {
 }
 
 impl Failover {
-    /// Judges a response from an upstream in this condition. A backup gets the failures, but not
-    /// the decisions of a filter, because it may not filter.
+    /// Judges a response from an upstream in this condition. The next upstream gets the failures,
+    /// but not the decisions of a filter, because it may not filter.
     pub(super) fn after(
         message: &Message,
         condition: UpstreamCondition,

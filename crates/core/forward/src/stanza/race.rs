@@ -5,7 +5,7 @@
 //! client's. The remaining attempts continue in the background to measure their round-trip times.
 //!
 //! With `policy sequential`, an upstream has the query to itself for `read_timeout`, unless it fails
-//! earlier. The backups may not filter, not know an office's names, or not encrypt.
+//! earlier. The later ones may not filter, not know an office's names, or not encrypt.
 //!
 //! No query waits for a stalled upstream. It is asked alongside the next one, because it may
 //! still answer its local names.
@@ -51,7 +51,7 @@ use crate::{
 /// within 3 s, well before a stub resolver gives up after 5 s.
 pub const TOTAL_BUDGET: Duration = Duration::from_millis(2900);
 
-/// The time up to which a handshake can postpone a backup, which then still has half a second.
+/// The time up to which a handshake can postpone the next upstream, which then still has half a second.
 const HANDSHAKE_LIMIT: Duration = Duration::from_millis(2400);
 
 /// The time for which upstream attempts continue after the query's deadline, so that a late answer
@@ -239,7 +239,7 @@ impl<'a, L: LateAnswerHandler> HedgedUpstreamQuery<'a, L> {
         attempts.count += 1;
         let number = attempts.count;
         let condition = upstream.condition();
-        if self.is_preferred_over_backups(attempt) && !condition.is_unresponsive() {
+        if self.is_preferred_over_later_upstreams(attempt) && !condition.is_unresponsive() {
             let until = started + self.config.read_timeout.max(HANDSHAKE_LIMIT);
             attempts.exclusive = Some(ExclusiveUpstream { index, until });
         }
@@ -280,9 +280,9 @@ impl<'a, L: LateAnswerHandler> HedgedUpstreamQuery<'a, L> {
         }));
     }
 
-    /// Returns whether this is the first attempt at an upstream that has backups under `policy
+    /// Returns whether this is the first attempt at an upstream that others follow under `policy
     /// sequential`.
-    fn is_preferred_over_backups(&self, attempt: PlannedUpstreamAttempt) -> bool {
+    fn is_preferred_over_later_upstreams(&self, attempt: PlannedUpstreamAttempt) -> bool {
         attempt.round == 0
             && self.config.policy == UpstreamSelectionPolicy::Sequential
             && attempt.upstream + 1 < self.upstreams.len()
@@ -412,8 +412,8 @@ impl<'a, L: LateAnswerHandler> HedgedUpstreamQuery<'a, L> {
         newest.upstream.probe_soon();
         // Several silent upstreams in a row must not cost the time of a probe each.
         if let Some(exclusive) = attempts.exclusive {
-            let backups_before_last = exclusive.index + 1..self.upstreams.len() - 1;
-            for upstream in self.upstreams.get(backups_before_last).unwrap_or_default() {
+            let later_except_last = exclusive.index + 1..self.upstreams.len() - 1;
+            for upstream in self.upstreams.get(later_except_last).unwrap_or_default() {
                 upstream.probe_soon();
             }
         }

@@ -36,7 +36,7 @@ impl UpstreamSet {
     }
 
     /// Returns the upstreams for a private name. A router may know it, whereas it would merely leak
-    /// to a public resolver. They are not kept, because this host's networks change.
+    /// to a public resolver. The result is not cached, because this host's networks change.
     pub(crate) fn only_local(self: Arc<Self>) -> Arc<Self> {
         let is_local = |upstream: &&Arc<Upstream>| upstream.is_local();
         if self.all.iter().all(|upstream| upstream.is_local()) {

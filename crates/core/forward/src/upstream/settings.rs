@@ -119,7 +119,7 @@ impl UpstreamTestSettings {
             .clamp(MIN_TEST_TIMEOUT, MAX_TEST_TIMEOUT);
         let has_several = matches!(*config.upstreams, [_, _, ..] | [UpstreamConfig::File(_)]);
         let is_sequence = has_several && config.policy == UpstreamSelectionPolicy::Sequential;
-        // An upstream that is merely slow must not lose its names to a backup.
+        // An upstream that is merely slow must not lose its names to the next one or to a backup.
         let probe_timeout = if is_sequence || config.backup_count > 0 {
             test_timeout
         } else {

@@ -22,10 +22,18 @@ async fn denials_and_old_tokens_last_five_seconds_whatever_the_minimum_is() {
         "_ACME-Challenge.old.example.org",
         "_ujmmovf2vn55tgye._acme-challenge.example.org",
     ] {
-        assert_eq!(lifetime(&setup, &text(name)).await, (5, false), "{name}");
+        assert_eq!(
+            lifetime(&setup, &txt_question(name)).await,
+            (5, false),
+            "{name}"
+        );
     }
     for name in ["missing.example.org", "_dmarc.example.org"] {
-        assert_eq!(lifetime(&setup, &text(name)).await, (1800, true), "{name}");
+        assert_eq!(
+            lifetime(&setup, &txt_question(name)).await,
+            (1800, true),
+            "{name}"
+        );
     }
 }
 
@@ -33,11 +41,11 @@ async fn denials_and_old_tokens_last_five_seconds_whatever_the_minimum_is() {
 async fn the_target_of_an_alias_is_as_short_lived_even_if_it_was_cached_before() {
     let upstream = provider().await;
     let setup = with_cache(&upstream, |_| {}).await;
-    assert_eq!(lifetime(&setup, &text(TARGET)).await, (1800, true));
+    assert_eq!(lifetime(&setup, &txt_question(TARGET)).await, (1800, true));
 
     let alias = question_with_type("_acme-challenge.alias.example.org", Rtype::CNAME);
     assert_eq!(lifetime(&setup, &alias).await, (5, false));
-    assert_eq!(lifetime(&setup, &text(TARGET)).await, (5, false));
+    assert_eq!(lifetime(&setup, &txt_question(TARGET)).await, (5, false));
     assert_eq!(lifetime(&setup, &question(TARGET)).await, (1800, true));
 }
 
@@ -45,7 +53,9 @@ async fn the_target_of_an_alias_is_as_short_lived_even_if_it_was_cached_before()
 async fn clients_get_the_short_ttl_without_a_cache_too() {
     let upstream = provider().await;
     let setup = ResolverFixture::new(&[&upstream], |_| {}).await;
-    let answer = setup.query(&text("_acme-challenge.example.org")).await;
+    let answer = setup
+        .query(&txt_question("_acme-challenge.example.org"))
+        .await;
     assert_eq!(longest_ttl(&answer.unwrap()), 5);
 }
 
@@ -73,10 +83,14 @@ async fn lifetime(setup: &ResolverFixture, question: &Question) -> (u32, bool) {
 }
 
 fn longest_ttl(answer: &ForwardAnswer) -> u32 {
-    let ttls = answer.message.records().map(|record| record.ttl);
-    ttls.max().unwrap()
+    answer
+        .message
+        .records()
+        .map(|record| record.ttl)
+        .max()
+        .unwrap()
 }
 
-fn text(name: &str) -> Question {
+fn txt_question(name: &str) -> Question {
     question_with_type(name, Rtype::TXT)
 }

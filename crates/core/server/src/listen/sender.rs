@@ -5,8 +5,8 @@
 //! every send fail, for any client.
 //!
 //! A sender therefore adds up what its datagrams may occupy, and asks the kernel for the real amount
-//! whenever the sum reaches a third of the buffer. That is all it usually costs. Only while so much
-//! really is unsent do datagrams pass through the [`backlog`], which keeps back those that would wait.
+//! whenever the sum reaches a third of the buffer. That is all it usually costs. While that much
+//! really is unsent, datagrams pass through the [`backlog`], which keeps back those that would wait.
 
 mod backlog;
 mod failures;

@@ -1,9 +1,9 @@
-//! Keeps a forwarded answer from speaking for other names that its upstream is not asked for.
+//! Removes the names that this server resolves differently from a forwarded answer.
 //!
 //! An upstream follows aliases itself, so its answer may have records or a denial for a local name, or for
 //! a name in a zone that another `forward` names. A router would cache those for that name. The name is
-//! therefore left out of the chain ([`splice`]). Only if the upstream denies a name in a forwarded zone, the
-//! alias is followed there ([`follow`]). A public alias never leads to local records, because anyone can
+//! therefore left out of the chain ([`splice`]). The alias is followed into a forwarded zone only if the
+//! upstream denies its target ([`follow`]). A public alias never leads to local records, because anyone can
 //! create one.
 //!
 //! The cache keeps the answer as it came, since local names change and depend on the client.
@@ -182,8 +182,8 @@ impl AliasCheck<'_> {
         reply.to_message(self.query.question)
     }
 
-    /// Returns the targets of the aliases in order, as far as they are left to this check. Returns `None`
-    /// if the chain loops or is too long.
+    /// Returns the targets of the aliases in order, without those that `other_types`, `rewrite` or the
+    /// access rules deal with. Returns `None` if the chain loops or is too long.
     fn chain(&self, reply: &DecodedReply) -> Option<Vec<AliasTarget>> {
         let Query { qname, qtype, .. } = self.query;
         let first = cname_target(reply, &qname.to_name());
@@ -289,8 +289,10 @@ impl AliasCheck<'_> {
             return false;
         }
         let has_address = self.route(&qname.to_name(), Rtype::A, |block, request| {
-            let mut stages = block.early_stages().iter();
-            stages.any(|stage| has_answer(&**stage, request))
+            block
+                .early_stages()
+                .iter()
+                .any(|stage| has_answer(&**stage, request))
         });
         has_address == Some(true)
     }

@@ -27,9 +27,8 @@ pub(crate) fn reason(name: &str) -> (String, String) {
             unknown,
             "It is not forwarded, because it is in local_zones or private_zones of forward. By \
              default, those are domains such as lan and internal, top-level domains that only local \
-             names have, and the names without a dot. If \
-             a server at a public address has the domain, add \"forward DOMAIN ADDRESS\" above \
-             \"forward .\"."
+             names have, and the names without a dot. If a server at a public address has the \
+             domain, add \"forward DOMAIN ADDRESS\" above \"forward .\"."
                 .to_owned(),
         );
     };

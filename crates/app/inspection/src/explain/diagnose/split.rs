@@ -10,20 +10,20 @@ use crate::items::AnswerCause;
 use crate::text::{join_abridged, join_list};
 
 impl QueryFacts {
-    /// Diagnoses a forwarded answer whose CNAME chain contains a name for which this server has
-    /// different records. Returns `None` if there is no such name.
+    /// Diagnoses a forwarded answer whose CNAME chain contains a name that this server resolves
+    /// differently. Returns `None` if there is no such name.
     pub(super) fn public_alias(&self) -> Option<QueryDiagnosis> {
-        let text = match self.forwarding.bypassed.as_ref()? {
+        let text = match self.forwarding.alias_target.as_ref()? {
             PublicAliasTarget::Local { name, values } => {
                 return Some(self.diagnose_bypassed(name, values));
             }
             PublicAliasTarget::Forwarded(target) => format!(
-                "Its public CNAME leads to {target}, in a zone that forward names. The public \
+                "Its public CNAME leads to {target}, which is in a forwarded zone. The public \
                  upstream does not deny that name, so its answer is used."
             ),
             PublicAliasTarget::Followed(target) => format!(
                 "Its public CNAME leads to {target}. The public upstream denies that name, so it \
-                 is looked up in the zone that forward names."
+                 is looked up in its forwarded zone."
             ),
         };
         let text = match &self.forwarding.forward_failure {

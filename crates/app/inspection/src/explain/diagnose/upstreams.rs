@@ -10,11 +10,8 @@ pub(super) fn outage(upstreams: &[UpstreamFacts]) -> Option<(String, String)> {
     let failures: Vec<String> = upstreams
         .iter()
         .map(|upstream| {
-            Some(format!(
-                "{} {}",
-                upstream.address,
-                upstream.failure.as_ref()?
-            ))
+            let failure = upstream.failure.as_ref()?;
+            Some(format!("{} {failure}", upstream.address))
         })
         .collect::<Option<_>>()?;
     // The last error response is passed on.

@@ -259,7 +259,7 @@ impl QueryFactCollector<'_> {
             allow_line: self.allow_line(stanza),
             allow_private_line: trace.allow_private_line.clone(),
             forward_failure: preview.and_then(|_| trace.error.clone()),
-            bypassed: split::bypassed(&self.view.server, self.trace_request, trace),
+            alias_target: split::alias_target(&self.view.server, self.trace_request, trace),
             is_special: trace.is_special,
             cached: trace.cached.as_ref().map(|entry| CacheEntryFacts {
                 remaining: entry.remaining,

@@ -46,7 +46,7 @@ pub(crate) fn hidden_types(
 
 /// Returns the first target in the CNAME chain of a forwarded answer that this server resolves
 /// differently. A local name counts only if its records are not those of the upstream.
-pub(crate) fn bypassed(
+pub(crate) fn alias_target(
     server: &Server,
     trace_request: &QueryTraceRequest,
     trace: &QueryTrace,

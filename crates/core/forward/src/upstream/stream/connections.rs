@@ -57,7 +57,7 @@ pub(crate) struct ChosenConnection<C> {
 struct PoolState<C> {
     /// The connections that get queries, oldest first. Some may still be being established.
     active: Vec<Arc<C>>,
-    /// Those, and the connections that only finish their queries, oldest first.
+    /// The active connections and those that only finish their queries, oldest first.
     known: Vec<Weak<C>>,
     /// The time of the last response on a connection that is no longer active.
     last_response: Option<Instant>,
@@ -153,7 +153,7 @@ impl<C: PooledConnection> ConnectionPool<C> {
         }
     }
 
-    /// Like [`Self::add`], but the connection takes the place of all others.
+    /// Makes `connection` the only one that gets queries, unless it is no longer usable.
     pub(crate) fn replace_all(&self, connection: Arc<C>) {
         if connection.status(Instant::now()).usable {
             let mut pool = self.state.lock();
@@ -163,7 +163,8 @@ impl<C: PooledConnection> ConnectionPool<C> {
     }
 
     /// Removes the connections that have not responded within `timeout`. Whatever broke one of them
-    /// has probably broken the idle ones too. Returns `false` instead if their replacements would be surplus.
+    /// has probably broken the idle ones too. Removes none and returns `false` if the upstream would
+    /// turn their replacements away as surplus.
     pub(crate) fn remove_silent(&self, timeout: Duration, now: Instant) -> bool {
         let mut pool = self.state.lock();
         if pool.limit(now).is_some() {
@@ -334,7 +335,8 @@ impl<C: PooledConnection> PoolState<C> {
             .any(|active| Arc::ptr_eq(active, connection))
     }
 
-    /// Returns whether a connection may be added that no query needs in order to be sent.
+    /// Returns whether there is room for an optional connection, such as that of a probe or of a
+    /// query's second copy.
     fn has_room(&self, now: Instant) -> bool {
         self.active.len() < self.max_connections(now).min(MAX_CONNECTIONS)
     }

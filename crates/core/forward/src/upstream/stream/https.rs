@@ -1,8 +1,9 @@
 //! DNS over HTTPS (RFC 8484) to an upstream, on one HTTP/2 connection.
 //!
 //! HTTP/2 multiplexes requests itself, so an upstream has a single connection, unless it ends each one
-//! after fewer queries than are waiting. That is opened for the first query, abandoned when it falls
-//! silent or idle, and reopened for the next query. Redirects are not followed, and cookies are not stored.
+//! after fewer queries than are waiting. A connection is opened for the first query, abandoned when
+//! it falls silent or idle, and reopened for the next query. Redirects are not followed, and cookies are
+//! not stored.
 
 mod message;
 

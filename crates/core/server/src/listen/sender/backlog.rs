@@ -19,7 +19,7 @@ use super::failures::SendFailure;
 pub(super) struct Backlog {
     /// The size of the socket's send buffer, in octets.
     capacity: usize,
-    /// No queue is empty.
+    /// The queue of each next hop. None is empty.
     queues: HashMap<NextHop, HopQueue>,
     /// The sum of the sizes of the queues.
     size: usize,
@@ -189,8 +189,9 @@ impl Backlog {
         }
     }
 
-    /// Returns whether the kernel should get another datagram for a next hop in this state. Those that
-    /// have failed leave room for new ones, and all leave room for the datagrams that never wait.
+    /// Returns whether the kernel should get another datagram for a next hop in this state. A hop that
+    /// has failed may fill four sixths of the send buffer, which leaves room for new ones. The others may
+    /// fill five sixths, which leaves room for the datagrams that never wait.
     fn may_send(&self, state: NeighborState, kernel: &impl Kernel) -> bool {
         let sixths = match state {
             NeighborState::Incomplete => return false,
