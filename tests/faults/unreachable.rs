@@ -91,7 +91,7 @@ fn unreachable_devices_cost_no_packet_of_quic() -> anyhow::Result<()> {
 }
 
 #[test]
-#[ignore = "needs namespaces, ipv6, ip"]
+#[ignore = "needs namespaces, ipv6, ip, idle-cores"]
 fn a_device_that_comes_back_gets_the_answers_that_have_waited() -> anyhow::Result<()> {
     on_lan(|lan| {
         let site = start(LOCAL_NAMES)?;

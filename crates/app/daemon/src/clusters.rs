@@ -5,17 +5,15 @@
 //! address, advertised address and name) is unchanged. All other cluster settings are updated in
 //! place.
 
-use std::future::poll_fn;
 use std::sync::Arc;
-use std::task::Poll;
 use std::time::Duration;
 
 use anyhow::Context as _;
 use portolan_cluster as cluster;
 use portolan_config::ServerBlock;
 use portolan_corefile::location::ConfigLocation;
-use portolan_runtime::Tasks;
 use portolan_runtime::readiness::Readiness;
+use portolan_runtime::{Tasks, wait_for_any};
 use tokio::sync::watch;
 
 use crate::source::RunningRecordSource;
@@ -165,21 +163,11 @@ pub(crate) async fn wait_until_settled(
 
 /// Waits until any of the members stops unexpectedly.
 pub(crate) async fn wait_for_failure(running: &[RunningClusterMember]) {
-    let mut endings: Vec<_> = running
+    let endings = running
         .iter()
-        .map(|running| Box::pin(running.cluster.ended()))
+        .map(|running| running.cluster.ended())
         .collect();
-    poll_fn(|context| {
-        let has_ended = endings
-            .iter_mut()
-            .any(|ending| ending.as_mut().poll(context).is_ready());
-        if has_ended {
-            Poll::Ready(())
-        } else {
-            Poll::Pending
-        }
-    })
-    .await;
+    wait_for_any(endings).await;
 }
 
 /// Delays readiness until newly started members have received their peers' records.

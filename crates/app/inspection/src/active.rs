@@ -94,11 +94,7 @@ impl ActiveConfigSnapshot {
 
     /// Returns whether any server block keeps the addresses of a local name from strangers.
     pub fn is_private_name(&self, name: &Name) -> bool {
-        let qname = Qname::from(name);
-        is_private_local_name(&qname, Rtype::A)
-            || self
-                .resolvers()
-                .any(|resolver| resolver.is_in_private_zone(&qname, Rtype::A))
+        is_private_local_name(self.resolvers(), &Qname::from(name), Rtype::A)
     }
 
     /// Returns the first configured address of the host.

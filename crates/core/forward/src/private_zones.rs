@@ -6,7 +6,7 @@ use portolan_namespace::is_public_suffix;
 use portolan_proto::{Qname, Rtype};
 
 use crate::special_use::{SpecialUseZone, ancestors};
-use crate::{single_label, special_use};
+use crate::{Resolver, single_label, special_use};
 
 /// The length of the longest name for which [`is_default_private_zone`] holds.
 pub const LONGEST_DEFAULT_PRIVATE_ZONE: usize = b"\x0blocaldomain\0".len();
@@ -17,9 +17,17 @@ const ROOT: &[u8] = b"\0";
 /// Returns whether a local name is private.
 ///
 /// The name itself shows that its top-level domain has a local name, so any domain that is not public counts.
-pub fn is_private_local_name(qname: &Qname, qtype: Rtype) -> bool {
+/// `resolvers` add the zones that their `private_zones` lists.
+pub fn is_private_local_name<'r>(
+    resolvers: impl IntoIterator<Item = &'r Resolver>,
+    qname: &Qname,
+    qtype: Rtype,
+) -> bool {
     special_use::zone(qname).is_some_and(SpecialUseZone::has_private_names)
         || private_zone(qname.as_wire(), qtype, |label| !is_public_suffix(&[label])).is_some()
+        || resolvers
+            .into_iter()
+            .any(|resolver| resolver.is_in_private_zone(qname, qtype))
 }
 
 /// Returns the apex of the private zone that contains a name, apart from the zones that an RFC
@@ -90,7 +98,7 @@ mod tests {
                       10.113.0.203.in-addr.arpa x.in-addr.arpa 8.b.d.0.1.0.0.2.ip6.arpa a.xn--p1ai";
         for (names, expected) in [(PRIVATE, true), (public, false)] {
             for text in names.split_whitespace() {
-                let is_private = is_private_local_name(&qname(text), Rtype::A);
+                let is_private = is_private_local_name(None, &qname(text), Rtype::A);
                 assert_eq!(is_private, expected, "{text}");
             }
         }
@@ -98,8 +106,8 @@ mod tests {
 
     #[test]
     fn the_delegation_of_a_top_level_domain_is_public() {
-        assert!(!is_private_local_name(&qname("media"), Rtype::NS));
-        assert!(is_private_local_name(&qname("lan"), Rtype::SOA));
+        assert!(!is_private_local_name(None, &qname("media"), Rtype::NS));
+        assert!(is_private_local_name(None, &qname("lan"), Rtype::SOA));
     }
 
     #[test]

@@ -44,7 +44,9 @@ pub(crate) struct UpstreamOutage {
     /// Advice on how to fix the outage.
     pub(crate) remedy: String,
     /// The same advice for all upstreams of a zone.
-    common_remedy: String,
+    pub(crate) common_remedy: String,
+    /// Whether a host name or file that yields no address is written as a backup.
+    pub(crate) is_backup: bool,
 }
 
 impl UpstreamOutage {
@@ -69,6 +71,7 @@ impl UpstreamOutage {
             cause: cause.to_string(),
             remedy,
             common_remedy,
+            is_backup: false,
         }
     }
 
@@ -87,6 +90,7 @@ impl UpstreamOutage {
             cause: reason.to_owned(),
             remedy,
             common_remedy,
+            is_backup: false,
         }
     }
 
@@ -113,6 +117,7 @@ impl UpstreamOutage {
             ),
             common_remedy: remedy.clone(),
             remedy,
+            is_backup: false,
         }
     }
 

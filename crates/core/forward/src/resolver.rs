@@ -161,7 +161,7 @@ impl Resolver {
     }
 
     /// Returns whether `private_zones` of any `forward` directive lists the zone of a question.
-    pub fn is_in_private_zone(&self, qname: &Qname, qtype: Rtype) -> bool {
+    pub(crate) fn is_in_private_zone(&self, qname: &Qname, qtype: Rtype) -> bool {
         self.fetcher
             .stanzas
             .withheld_zones

@@ -1,11 +1,10 @@
 //! Passes this server's desired records to other members, and theirs to this server's publishers.
 
-use std::future::poll_fn;
 use std::sync::Arc;
-use std::task::Poll;
 use std::time::Instant;
 
 use portolan_replication::{MemberId, OwnDesiredRecords};
+use portolan_runtime::wait_for_any;
 use portolan_table::{
     DesiredRecords, DesiredRecordsBySource, RecordSource, RemoteSourceDescription, SourceOrigin,
 };
@@ -67,23 +66,13 @@ impl LocalDesiredRecords {
 
     /// Waits until the records to publish change. Cancel safe.
     pub(super) async fn changed(&mut self) {
-        let mut changes: Vec<_> = self
+        let changes = self
             .attachments
             .iter_mut()
-            .map(|attachment| Box::pin(attachment.wanted.changed()))
+            .map(|attachment| attachment.wanted.changed())
             .collect();
         // Each attachment holds its sender, so no channel closes.
-        poll_fn(|context| {
-            let has_changed = changes
-                .iter_mut()
-                .any(|change| change.as_mut().poll(context).is_ready());
-            if has_changed {
-                Poll::Ready(())
-            } else {
-                Poll::Pending
-            }
-        })
-        .await;
+        wait_for_any(changes).await;
         self.announced = None;
     }
 

@@ -18,6 +18,7 @@ use super::resolv_conf::CHECK_INTERVAL;
 use super::upstreams::UpstreamSet;
 use super::{ForwardStanza, build_upstreams, monitor};
 use crate::MAX_UPSTREAMS;
+use crate::problems::UpstreamOutage;
 use crate::special_use::ZoneOrigin;
 use crate::upstream::Upstream;
 
@@ -176,10 +177,20 @@ impl UpstreamRefreshTask {
                 .upstreams
                 .store(Arc::new(UpstreamSet::new(current, main_count)));
         }
+        let first_backup = self
+            .origins
+            .len()
+            .saturating_sub(forward.config.backup_count);
         let unavailable: Vec<_> = self
             .origins
             .iter()
-            .filter_map(UpstreamAddressSource::outage)
+            .enumerate()
+            .filter_map(|(index, origin)| {
+                Some(UpstreamOutage {
+                    is_backup: index >= first_backup,
+                    ..origin.outage()?
+                })
+            })
             .collect();
         has_changed |= !unavailable.is_empty() || !forward.unavailable.load().is_empty();
         forward.unavailable.store(Arc::new(unavailable));

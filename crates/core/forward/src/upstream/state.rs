@@ -73,7 +73,7 @@ impl UpstreamStatus {
             failures: 0,
             failure_code: None,
             is_local: false,
-            is_backup: false,
+            is_backup: outage.is_backup,
             is_failing: true,
         }
     }

@@ -184,10 +184,7 @@ impl RuntimeServerBlock {
     }
 
     fn is_private_name(&self, qname: &Qname, qtype: Rtype) -> bool {
-        is_private_local_name(qname, qtype)
-            || self
-                .resolver()
-                .is_some_and(|resolver| resolver.is_in_private_zone(qname, qtype))
+        is_private_local_name(self.resolver(), qname, qtype)
     }
 
     /// Returns whether a client that may transfer a zone asks for its serial (RFC 1034 §4.3.5).

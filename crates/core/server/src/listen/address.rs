@@ -366,7 +366,10 @@ mod tests {
 
             set_send_buffer(&socket, None).unwrap();
 
-            let expected = before.max(2 * DEFAULT_SEND_BUFFER);
+            // The system may grant less than the default.
+            let other = Socket::new(Domain::IPV4, Type::DGRAM, None).unwrap();
+            other.set_send_buffer_size(DEFAULT_SEND_BUFFER).unwrap();
+            let expected = before.max(other.send_buffer_size().unwrap());
             assert_eq!(socket.send_buffer_size().unwrap(), expected);
         }
     }

@@ -26,7 +26,12 @@ pub(super) fn outage(upstreams: &[UpstreamFacts]) -> Option<(String, String)> {
     } else {
         "upstream"
     };
-    Some((text, format!("Check that this host can reach the {noun}.")))
+    let remedy = if code == Rcode::REFUSED {
+        "Use another upstream, in the variable UPSTREAMS or in the forward directive.".to_owned()
+    } else {
+        format!("Check that this host can reach the {noun}.")
+    };
+    Some((text, remedy))
 }
 
 /// Returns the sentences that say which upstreams get the query.
@@ -35,6 +40,10 @@ pub(super) fn order(upstreams: &[UpstreamFacts]) -> String {
         upstreams.iter().partition(|upstream| upstream.is_backup);
     if backups.is_empty() {
         return sent_to(&main);
+    }
+    // A private name goes to a local backup if no other upstream may get it.
+    if main.is_empty() {
+        return sent_to(&backups);
     }
     if main.iter().all(|upstream| upstream.failure.is_some()) {
         return format!("Only the backup works. {}", sent_to(&backups));

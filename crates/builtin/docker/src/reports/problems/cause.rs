@@ -123,8 +123,9 @@ impl EngineOutageCause {
             }
             Self::Forbidden => {
                 "Configure the proxy or authorization plugin in front of the engine to allow GET \
-                 requests for /events, /containers/json and /containers/ID/json. For \
-                 docker-socket-proxy, set CONTAINERS=1 and EVENTS=1."
+                 requests for /events, /containers/json and /containers/ID/json, as \
+                 deploy/compose/socket-proxy.yml does. docker-socket-proxy needs CONTAINERS=1 and \
+                 EVENTS=1, with which it allows much more."
             }
             Self::ServerError => {
                 "Check the engine's log. If a proxy is in front of it, check that the proxy can \
