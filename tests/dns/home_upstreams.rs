@@ -13,6 +13,7 @@ use portolan_testkit::wait::eventually;
 use tokio::runtime::Runtime;
 
 use super::upstream::ScriptedUpstream;
+use crate::problems::await_raised;
 use crate::server::TestServer;
 use crate::support::portolan;
 
@@ -45,6 +46,11 @@ fn a_house_that_quad9_refuses_is_answered_by_the_encrypted_backup() -> anyhow::R
     );
     ensure!(home.resolves("pool.ntp.org")?, "{}", home.server.output());
     ensure!(home.plain_backup.count() == 0);
+    await_raised(
+        &home.server,
+        "upstream_fails",
+        "The backup answers in its place.",
+    )?;
     Ok(())
 }
 

@@ -85,6 +85,7 @@ pub(crate) struct ForwardServices {
     max_in_flight: usize,
     /// The budget that limits idle sockets to upstreams.
     socket_budget: forward::SocketBudget,
+    challenges: Arc<forward::ChallengeNames>,
 }
 
 /// The services shared by the cluster members of all configurations.
@@ -179,6 +180,7 @@ impl SharedServices {
                 metrics: forward::ForwardMetrics::register(registry)?,
                 max_in_flight: limits.pending,
                 socket_budget: forward::SocketBudget::from_limits(descriptors, memory, cores()),
+                challenges: Arc::default(),
             },
             cluster: ClusterServices::register(member_requests, registry)?,
             access: ConsoleAccess::new(settings.clone()),
@@ -204,6 +206,7 @@ impl ForwardServices {
         self.base_context(tasks)
             .with_max_in_flight(self.max_in_flight)
             .with_socket_budget(self.socket_budget.clone())
+            .with_challenges(Arc::clone(&self.challenges))
     }
 
     fn base_context(&self, tasks: &Tasks) -> forward::ForwardContext {

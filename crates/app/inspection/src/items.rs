@@ -226,6 +226,9 @@ pub struct UpstreamItem {
     /// The protocol used to query it: `udp`, `tls` or `https`.
     #[schemars(extend("enum" = ["udp", "tls", "https"]))]
     pub via: String,
+    /// Whether it is asked only while the other upstreams of its directive are out of service.
+    #[serde(default)]
+    pub backup: bool,
     /// The file and line of the first `forward` directive that uses the upstream.
     pub written: Option<String>,
     /// The upstream's health: `good`, `suspect`, `failing` or `down`.

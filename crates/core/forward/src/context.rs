@@ -11,7 +11,7 @@ use tokio_util::task::TaskTracker;
 
 use crate::clients::NeighborNetworks;
 use crate::sockets::SocketRegistry;
-use crate::{ForwardMetrics, SocketBudget};
+use crate::{ChallengeNames, ForwardMetrics, SocketBudget};
 
 /// The default limit on queries waiting for upstreams, each of which uses about 10 kB. See
 /// [`ForwardContext::with_max_in_flight`].
@@ -49,6 +49,7 @@ pub struct ForwardContext {
     pub(crate) neighbors: NeighborNetworks,
     /// The top-level domains that are private because they have local names.
     pub(crate) own_domains: Arc<OwnTopLevelDomains>,
+    pub(crate) challenges: Arc<ChallengeNames>,
 }
 
 impl ForwardContext {
@@ -67,6 +68,7 @@ impl ForwardContext {
             sockets: SocketRegistry::default(),
             neighbors: NeighborNetworks::default(),
             own_domains: Arc::default(),
+            challenges: Arc::default(),
         }
     }
 
@@ -100,6 +102,12 @@ impl ForwardContext {
     /// Sets the top-level domains whose names are kept from public upstreams, like those of `lan`.
     pub fn with_own_domains(mut self, domains: Arc<OwnTopLevelDomains>) -> Self {
         self.own_domains = domains;
+        self
+    }
+
+    /// Shares the targets of ACME aliases with other server blocks, which may forward them.
+    pub fn with_challenges(mut self, challenges: Arc<ChallengeNames>) -> Self {
+        self.challenges = challenges;
         self
     }
 

@@ -67,6 +67,7 @@ pub use private_zones::{
 };
 pub use problems::{LOOP, NO_UPSTREAM};
 pub use question::{Question, Transport};
+pub use resolver::challenges::ChallengeNames;
 pub use resolver::loops::QueryOrigin;
 pub use resolver::{ForwardPreview, ImmediateAnswer, Resolver, UnfinishedQuery};
 pub use single_label::SINGLE_LABEL_ZONE;

@@ -187,6 +187,17 @@ pub(crate) fn upstream_fails(outage: &UpstreamOutage) -> Problem {
         .with_remedy(&outage.remedy)
 }
 
+/// Builds the problem report for a failing upstream while only backups work.
+pub(crate) fn upstream_replaced(outage: &UpstreamOutage) -> Problem {
+    let title = format!("{} is out of service.", short(&outage.upstream));
+    new(UPSTREAM_FAILS, &outage.upstream, title)
+        .with_detail(format!(
+            "{} The backup answers in its place.",
+            outage.sentence()
+        ))
+        .with_remedy(format!("Nothing, unless it lasts. {}", outage.remedy))
+}
+
 /// Builds the problem report for an upstream that denies every name.
 pub(crate) fn upstream_denies_all(address: &str) -> Problem {
     let title = format!("{} denies every name.", short(address));
@@ -421,7 +432,8 @@ fn tls_remedy(upstream: &str, error: &rustls::Error) -> String {
         CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. } => {
             format!(
                 "Set tls_servername to a name in the certificate of {upstream}. If the upstreams \
-                 have different names, write each one as tls://ADDRESS%NAME instead."
+                 have different names, write each one as tls://ADDRESS%NAME instead. If the name is \
+                 already the right one, something on the way intercepts the connection."
             )
         }
         _ => format!(

@@ -1,6 +1,6 @@
 //! The resolver of a server block: a cache in front of its `forward` stanzas.
 
-mod challenges;
+pub(crate) mod challenges;
 mod fetcher;
 pub(crate) mod in_flight;
 mod inline_query;
@@ -22,7 +22,6 @@ use tokio::task::JoinHandle;
 
 use crate::cache::{CacheEntry, CacheLookup};
 use crate::query_key::QueryKey;
-use crate::resolver::challenges::ChallengeNames;
 use crate::resolver::loops::LoopDetector;
 use crate::special_use::SpecialUseZoneKind;
 use crate::stanza::table::StanzaTable;
@@ -84,7 +83,6 @@ impl Resolver {
                 context: context.clone(),
                 in_flight: Arc::default(),
                 loops: LoopDetector::default(),
-                challenges: ChallengeNames::default(),
             }),
         }
     }

@@ -21,7 +21,6 @@ pub(crate) mod table;
 mod upstreams;
 
 use std::net::IpAddr;
-use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -41,7 +40,9 @@ use crate::stanza::hedge_timer::HedgeTimer;
 use crate::stanza::maintenance::{PreviousForwardStanzas, UnstartedForwardStanza};
 use crate::stanza::origin::{ResolvedUpstreamAddresses, main_target_count, origins, targets};
 use crate::stanza::policy::{PlannedUpstreamAttempt, UpstreamAttemptPlan, UpstreamCandidate};
-use crate::stanza::race::{HedgedUpstreamQuery, LateAnswerHandler, NO_HEALTHY, TOTAL_BUDGET};
+use crate::stanza::race::{
+    HedgedUpstreamQuery, LateAnswerHandler, NO_HEALTHY, QueryAttempts, TOTAL_BUDGET,
+};
 use crate::stanza::refusals::RefusedClients;
 use crate::stanza::upstreams::UpstreamSet;
 use crate::upstream::Upstream;
@@ -426,35 +427,18 @@ impl ForwardStanza {
             late,
             may_fall_through: self.may_fall_through(),
         };
-        let main_query = pin!(race.run(plan, resumed));
-        let answer = if upstreams.backups().is_empty() {
-            main_query.await?
+        let mut attempts = QueryAttempts::new(plan);
+        let answer = if upstreams.backups().is_empty() || self.awaits_main_addresses() {
+            race.run(&mut attempts, resumed).await?
         } else {
-            let ask_backups = || self.query_backups(&race, upstreams.backups());
             // Boxed, so that it does not enlarge the future of every waiting query.
-            Box::pin(self.with_backups(upstreams.main(), main_query, ask_backups, deadline)).await?
+            Box::pin(self.race_with_backups(&race, attempts, resumed, upstreams.backups())).await?
         };
         let falls_through = self.falls_through(&answer.message);
         Ok(ForwardStanzaAnswer {
             answer,
             falls_through,
         })
-    }
-
-    /// Sends the question of `main` to `backups`.
-    async fn query_backups(
-        &self,
-        main: &HedgedUpstreamQuery<'_, impl LateAnswerHandler>,
-        backups: &[Arc<Upstream>],
-    ) -> Result<ForwardAnswer, ForwardError> {
-        let candidates = collect_candidates(backups, main.question);
-        let plan = self.plan_for(&candidates, self.turn.load(Ordering::Relaxed));
-        let race = HedgedUpstreamQuery {
-            upstreams: backups,
-            late: main.late.clone(),
-            ..*main
-        };
-        race.run(plan, None).await
     }
 
     /// Counts a query toward `max_concurrent`, or fails if that limit is exceeded.

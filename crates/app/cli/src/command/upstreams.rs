@@ -30,7 +30,11 @@ pub(super) fn show_upstreams(list: &ListPage<UpstreamItem>) -> Vec<String> {
     let rows = list.items.iter().map(|upstream| {
         let time = upstream.round_trip_ms;
         [
-            upstream.address.clone(),
+            if upstream.backup {
+                format!("{} (backup)", upstream.address)
+            } else {
+                upstream.address.clone()
+            },
             match (upstream.queries, upstream.failures, time) {
                 (0, 0, None) => "unused".to_owned(),
                 _ => upstream.state.clone(),

@@ -21,6 +21,7 @@ impl StatusCollector {
             .map(|(upstream, written)| UpstreamItem {
                 queries: sent.get(&upstream.address).copied().unwrap_or(0),
                 via: upstream.via.as_str().to_owned(),
+                backup: upstream.is_backup,
                 written,
                 state: upstream.state.to_owned(),
                 round_trip_ms: upstream.round_trip.map(|time| {

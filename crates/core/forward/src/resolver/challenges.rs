@@ -16,7 +16,7 @@ const MAX_TARGETS: usize = 256;
 
 /// The targets of the aliases in recent answers about challenges, oldest first.
 #[derive(Debug, Default)]
-pub(super) struct ChallengeNames(Mutex<VecDeque<Name>>);
+pub struct ChallengeNames(Mutex<VecDeque<Name>>);
 
 impl ChallengeNames {
     /// Returns whether a question is about a challenge. A target may be an ordinary host, to which a

@@ -9,7 +9,7 @@ use portolan_runtime::clock;
 use portolan_runtime::clock::wrapping_seconds;
 use tokio::sync::SemaphorePermit;
 
-use super::challenges::{CHALLENGE_TTL, ChallengeNames};
+use super::challenges::CHALLENGE_TTL;
 use super::in_flight::{InFlightQueries, UpstreamFetchResult};
 use super::loop_timer::LoopCheckTimer;
 use super::loops::{CLIENT_CHECK_DELAY, LoopDetector, QueryOrigin, UPSTREAM_CHECK_DELAY};
@@ -41,7 +41,6 @@ pub(super) struct UpstreamFetcher {
     /// The queries in flight, for deduplication.
     pub(super) in_flight: Arc<InFlightQueries>,
     pub(super) loops: LoopDetector,
-    pub(super) challenges: ChallengeNames,
 }
 
 /// Caches an answer that arrives after the deadline, for the benefit of the next client.
@@ -268,15 +267,20 @@ impl UpstreamFetcher {
 
     /// Shortens the TTLs of a response if it is about an ACME challenge. Returns their limit.
     fn limit_challenge(&self, key: &CacheKey, message: &mut Message) -> u32 {
-        if !self.challenges.contains(&key.name, key.parameters.qtype) {
+        if !self
+            .context
+            .challenges
+            .contains(&key.name, key.parameters.qtype)
+        {
             return u32::MAX;
         }
         message.map_ttls(|ttl| ttl.min(CHALLENGE_TTL));
 
         // A target may have been cached before it was known as one.
-        for target in self.challenges.add_targets(message) {
+        for target in self.context.challenges.add_targets(message) {
             if let Some(cache) = &self.cache {
-                cache.remove(&key.with_question(target, Rtype::TXT));
+                cache.remove(&key.with_question(target.clone(), Rtype::TXT));
+                cache.remove(&key.with_question(target, Rtype::CNAME));
             }
         }
         CHALLENGE_TTL

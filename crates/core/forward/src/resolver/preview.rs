@@ -5,7 +5,6 @@ use std::time::Instant;
 
 use portolan_proto::Name;
 
-use super::challenges::ChallengeNames;
 use super::loops::LoopDetector;
 use super::{Resolver, UpstreamFetcher};
 use crate::{PeekedCacheAnswer, Question, UpstreamStatus};
@@ -32,7 +31,6 @@ impl Resolver {
                 context: self.fetcher.context.clone(),
                 in_flight: Arc::default(),
                 loops: LoopDetector::default(),
-                challenges: ChallengeNames::default(),
             }),
         }
     }

@@ -124,9 +124,14 @@ impl UpstreamProblemMonitor {
         }
         // Each upstream has its line above, whichever of the two problems it belongs to.
         let partial_outages: &[UpstreamOutage] = if is_total { &[] } else { &outages };
+        let describe = if stanza.is_served_by_backups() {
+            problems::upstream_replaced
+        } else {
+            problems::upstream_fails
+        };
         let partial = partial_outages
             .iter()
-            .map(|outage| self.scoped(problems::upstream_fails(outage)));
+            .map(|outage| self.scoped(describe(outage)));
         self.reporter
             .replace_with(problems::UPSTREAM_FAILS, partial, |_| {});
 

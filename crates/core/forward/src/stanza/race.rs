@@ -22,6 +22,7 @@
 mod background;
 
 use std::future::{pending, poll_fn, ready};
+use std::mem;
 use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
@@ -99,7 +100,7 @@ struct FinishedUpstreamAttempt {
 }
 
 /// The attempts of one query so far.
-struct QueryAttempts<'a> {
+pub(crate) struct QueryAttempts<'a> {
     plan: UpstreamAttemptPlan,
     running: RunningUpstreamAttempts,
     newest: Option<NewestUpstreamAttempt<'a>>,
@@ -144,21 +145,20 @@ impl<'a, L: LateAnswerHandler> HedgedUpstreamQuery<'a, L> {
     /// is the first attempt, if a UDP worker thread has already started it.
     pub(crate) async fn run(
         &self,
-        plan: UpstreamAttemptPlan,
+        attempts: &mut QueryAttempts<'a>,
         resumed: Option<(PlannedUpstreamAttempt, StartedExchange)>,
     ) -> Result<ForwardAnswer, ForwardError> {
         self.hedging.count_query();
-        let mut attempts = QueryAttempts::new(plan);
         if let Some((attempt, exchange)) = resumed {
-            self.start(&mut attempts, attempt, Some(exchange));
+            self.start(attempts, attempt, Some(exchange));
         } else if attempts.plan.starts_with_two {
-            self.start_next(&mut attempts);
+            self.start_next(attempts);
             // The loop then starts the second attempt without waiting for the first.
             attempts.newest = None;
         }
 
         loop {
-            self.start_next(&mut attempts);
+            self.start_next(attempts);
             if attempts.running.is_empty() {
                 break;
             }
@@ -171,29 +171,40 @@ impl<'a, L: LateAnswerHandler> HedgedUpstreamQuery<'a, L> {
                 biased;
                 finished = attempts.running.next() => finished,
                 () = wait_for_upstream_failure(attempts.newest.as_ref(), exclusive) => {
-                    self.move_on(&mut attempts);
+                    self.move_on(attempts);
                     None
                 }
                 () = tokio::time::sleep_until(wake) => {
                     if wake >= self.deadline {
                         self.record_timeout(&mut attempts.fallback);
-                        self.continue_late(attempts.running);
+                        if self.caches_late_answer() {
+                            self.continue_late(mem::take(&mut attempts.running));
+                        }
+                        attempts.running = RunningUpstreamAttempts::default();
                         break;
                     }
-                    self.on_timer(&mut attempts, wake);
+                    self.on_timer(attempts, wake);
                     None
                 }
             };
             if let Some(finished) = finished
-                && let Some(answer) = self.on_finished(&mut attempts, finished).await
+                && let Some(answer) = self.on_finished(attempts, finished).await
             {
-                self.continue_in_background(attempts.running, attempts.hedges);
+                self.continue_in_background(mem::take(&mut attempts.running), attempts.hedges);
                 return Ok(answer);
             }
         }
 
         self.hedging.refund(attempts.hedges);
-        attempts.fallback.into_result()
+        mem::take(&mut attempts.fallback).into_result()
+    }
+
+    /// Continues the attempts of a query that a backup has answered. An answer shows that its upstream is
+    /// back, and replaces the backup's in the cache.
+    pub(crate) fn continue_overtaken(&self, attempts: QueryAttempts<'a>) {
+        if !attempts.running.is_empty() {
+            self.continue_late(attempts.running);
+        }
     }
 
     /// Starts the next attempt, unless the newest one is not slow yet or none is left.
@@ -412,8 +423,13 @@ impl<'a, L: LateAnswerHandler> HedgedUpstreamQuery<'a, L> {
         newest.upstream.probe_soon();
         // Several silent upstreams in a row must not cost the time of a probe each.
         if let Some(exclusive) = attempts.exclusive {
-            let later_except_last = exclusive.index + 1..self.upstreams.len() - 1;
-            for upstream in self.upstreams.get(later_except_last).unwrap_or_default() {
+            // The last one is asked whatever its probe finds, unless backups wait for that result.
+            let end = self.upstreams.len() - usize::from(self.config.backup_count == 0);
+            for upstream in self
+                .upstreams
+                .get(exclusive.index + 1..end)
+                .unwrap_or_default()
+            {
                 upstream.probe_soon();
             }
         }
@@ -442,11 +458,14 @@ impl<'a, L: LateAnswerHandler> HedgedUpstreamQuery<'a, L> {
         }
     }
 
+    fn caches_late_answer(&self) -> bool {
+        self.late.is_some() && !self.may_fall_through
+    }
+
     /// Returns the deadline of an attempt that began at `started`.
     fn attempt_deadline(&self, started: Instant) -> ExchangeDeadline {
         let response = started + self.config.read_timeout;
-        let caches_late_answer = self.late.is_some() && !self.may_fall_through;
-        if caches_late_answer && response >= self.deadline {
+        if self.caches_late_answer() && response >= self.deadline {
             return ExchangeDeadline::fixed(self.deadline + LATE_ANSWER_TIMEOUT);
         }
         ExchangeDeadline {
@@ -471,7 +490,7 @@ impl<'a, L: LateAnswerHandler> HedgedUpstreamQuery<'a, L> {
 }
 
 impl QueryAttempts<'_> {
-    fn new(plan: UpstreamAttemptPlan) -> Self {
+    pub(crate) fn new(plan: UpstreamAttemptPlan) -> Self {
         Self {
             plan,
             running: RunningUpstreamAttempts::default(),

@@ -30,7 +30,7 @@ pub const FORM: DirectiveSyntax = DirectiveSyntax::new("forward FROM TO...")
     ])
     .properties(property::PROPERTIES);
 
-/// The word in front of an upstream that makes it a backup.
+/// The word in front of the first upstream that is a backup.
 const BACKUP_PREFIX: &str = "backup=";
 
 /// Parses the `forward` directives of a server block, in the order in which they are tried.
@@ -106,12 +106,26 @@ fn read_upstreams(
 ) -> Result<(), ConfigError> {
     let tokens = words.expect_rest()?;
     let mut count = 0;
-    let mut backups = Vec::new();
-    let mut has_main = false;
-    for token in tokens {
-        let backup = token.text.strip_prefix(BACKUP_PREFIX);
-        has_main |= backup.is_none();
-        let upstream = upstream::parse(backup.unwrap_or(&token.text))
+    // The later upstreams are backups too, so that `backup=A,B` does not make B a main one.
+    let main_count = tokens
+        .iter()
+        .take_while(|token| !token.text.starts_with(BACKUP_PREFIX))
+        .count();
+    if main_count == 0 {
+        return Err(words.error(format!(
+            "all upstreams are backups; write at least one before '{BACKUP_PREFIX}'"
+        )));
+    }
+    forward.backup_count = tokens.len() - main_count;
+    for (index, token) in tokens.iter().enumerate() {
+        if token.text == "backup" && index + 1 < main_count {
+            let message = format!(
+                "'backup' is read as a host name; to make the next upstream a backup, write \
+                 '{BACKUP_PREFIX}ADDRESS' without a space"
+            );
+            scope.sink.warn(&token.position, message);
+        }
+        let upstream = upstream::parse(token.text.trim_prefix(BACKUP_PREFIX))
             .map_err(|message| words.error_at(token, message));
         let Some(upstream) = scope.sink.ok_or_record(upstream) else {
             // It has its own error, and counts so that no second one says that there are none.
@@ -119,17 +133,7 @@ fn read_upstreams(
             continue;
         };
         count += upstream::count(&upstream, &token.position, scope.sink);
-        match backup {
-            Some(_) => backups.push(upstream),
-            None => forward.upstreams.push(upstream),
-        }
-    }
-    forward.backup_count = backups.len();
-    forward.upstreams.append(&mut backups);
-    if !has_main {
-        return Err(words.error(format!(
-            "all upstreams are backups; write at least one without '{BACKUP_PREFIX}'"
-        )));
+        forward.upstreams.push(upstream);
     }
     if count == 0 {
         return Err(words.error("no valid upstream addresses found"));
@@ -160,6 +164,12 @@ fn check(
                 "max_age ({age:?}) must not be less than expire ({:?})",
                 forward.expire
             ),
+        );
+    }
+    if forward.backup_count > 0 && forward.max_fails == 0 {
+        scope.error_at(
+            &directive.name,
+            "a backup depends on the health tests, which 'max_fails 0' turns off; remove one of the two",
         );
     }
     if forward.read_timeout > TOTAL_BUDGET {

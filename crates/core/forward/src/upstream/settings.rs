@@ -53,6 +53,8 @@ pub(crate) struct UpstreamSettings {
 pub(super) struct UpstreamTestSettings {
     /// The time for which a probe waits for a response.
     pub(super) probe_timeout: Duration,
+    /// The timeout for the TCP handshake of a probe, and again for its TLS handshake.
+    pub(super) handshake_timeout: Duration,
     /// The time for which any other test waits for a response.
     pub(super) test_timeout: Duration,
     /// The question that probes send.
@@ -126,8 +128,15 @@ impl UpstreamTestSettings {
             MIN_TEST_TIMEOUT
         };
 
+        let handshake_timeout = if config.backup_count > 0 {
+            test_timeout
+        } else {
+            MIN_TEST_TIMEOUT
+        };
+
         Self {
             probe_timeout,
+            handshake_timeout,
             test_timeout,
             probe,
             zone_question,

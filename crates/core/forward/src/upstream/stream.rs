@@ -16,7 +16,6 @@ mod retry;
 pub(crate) mod started;
 pub(crate) mod tcp;
 
-use std::time::Duration;
 
 use portolan_proto::{Message, Rcode};
 use tokio::time::Instant;
@@ -29,7 +28,7 @@ use crate::shared_task::SharedTask;
 use crate::upstream::error::ExchangeError;
 use crate::upstream::exchange::{ExchangeDeadline, ExchangeResponse, UpstreamEndpoints};
 use crate::upstream::round_trip::RttEstimate;
-use crate::upstream::settings::UpstreamSettings;
+use crate::upstream::settings::{UpstreamSettings, UpstreamTestSettings};
 use crate::upstream::stream::connection::DIAL_TIMEOUT;
 use crate::upstream::stream::connections::ConnectionPool;
 use crate::upstream::stream::dial::{TlsHandshaker, UpstreamDialer};
@@ -37,9 +36,6 @@ use crate::upstream::stream::https::HttpsTransport;
 use crate::upstream::stream::started::{SentStreamQuery, StartedStreamExchange};
 use crate::upstream::stream::tcp::TcpTransport;
 use crate::upstream::target::{TlsPeer, UpstreamEncryption, UpstreamTarget};
-
-/// The timeout for the TCP handshake of a probe, and again for its TLS handshake.
-const PROBE_HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The connections to one upstream. They close when this is dropped.
 #[derive(Debug)]
@@ -169,19 +165,19 @@ impl StreamTransport {
         }
     }
 
-    /// Sends a probe on a new connection, and waits for any response. Its `timeout` starts after the
+    /// Sends a probe on a new connection, and waits for any response. Its timeout starts after the
     /// handshakes, so that a slow line does not fail the probe.
     pub(super) async fn probe(
         &self,
         question: &Question,
-        timeout: Duration,
+        tests: &UpstreamTestSettings,
     ) -> Result<Rcode, ExchangeError> {
-        let response = Instant::now() + timeout;
+        let response = Instant::now() + tests.probe_timeout;
         let deadline = ExchangeDeadline {
             response,
             latest: response + DIAL_TIMEOUT,
         };
-        let step = PROBE_HANDSHAKE_TIMEOUT;
+        let step = tests.handshake_timeout;
         match &self.protocol {
             StreamProtocol::Tcp(stream) => stream.probe(question, step, deadline).await,
             StreamProtocol::Https(https) => https.probe(question, step, deadline).await,

@@ -209,10 +209,12 @@ impl UpstreamTransports {
 
     /// Sends a probe, and waits for any response to it.
     pub(super) async fn probe(&self, question: &Question) -> Result<Rcode, ExchangeError> {
-        let timeout = self.settings.tests.probe_timeout;
+        let tests = &self.settings.tests;
         match self.transport_for(question) {
-            Transport::Tcp => self.connections.probe(question, timeout).await,
-            Transport::Udp => udp::probe(&self.pool, question, Instant::now() + timeout).await,
+            Transport::Tcp => self.connections.probe(question, tests).await,
+            Transport::Udp => {
+                udp::probe(&self.pool, question, Instant::now() + tests.probe_timeout).await
+            }
         }
     }
 

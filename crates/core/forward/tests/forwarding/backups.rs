@@ -4,14 +4,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures_util::future::join_all;
-use portolan_forward::{ForwardConfig, UpstreamSelectionPolicy};
+use portolan_forward::{CacheConfig, ForwardConfig, UpstreamConfig, UpstreamSelectionPolicy};
 use portolan_proto::Rcode;
 use portolan_testkit::upstream::{FakeUpstream, ReceivedQuery, ReplyBuilder, UpstreamAction};
 
 use crate::encrypted::TlsFixture;
 use crate::hedging::{assert_slowest, handler_with_mute, latencies_at_50_qps};
 use crate::support::{
-    ResolverFixture, address, after, assert_from, eventually, question, scripted, sleep_ms,
+    ResolverFixture, address, after, assert_from, config, eventually, question, scripted, sleep_ms,
 };
 
 #[tokio::test(start_paused = true)]
@@ -153,6 +153,76 @@ async fn a_provider_that_only_looks_silent_still_answers_if_the_backup_does_not(
     assert!(setup.query(&question("lost.example")).await.is_err());
     assert!(setup.resolver.stanzas()[0].states()[0].fails());
     assert_from(&setup.ask("known.example").await, provider.addr());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_provider_that_is_back_overrules_a_nearer_backup() {
+    // It is preferred if it is almost as fast, and otherwise corrects the cache.
+    for (millis, first_code) in [(110, Rcode::NXDOMAIN), (200, Rcode::NOERROR)] {
+        let provider = scripted(move |query| match &*query.qname.to_string() {
+            "blocked.example." => {
+                let reply = ReplyBuilder::to(query).rcode(Rcode::NXDOMAIN).soa(60, 60);
+                after(millis, reply.send())
+            }
+            _ => ReplyBuilder::to(query).rcode(Rcode::REFUSED).send(),
+        })
+        .await;
+        let backup = scripted(|query| after(100, address(query))).await;
+        let stanzas = [config(&[&provider, &backup], last_is_backup)];
+        let setup = ResolverFixture::with_stanzas(Some(CacheConfig::default()), &stanzas).await;
+        setup.ask("a.example").await;
+        let is_failing = || setup.resolver.stanzas()[0].states()[0].fails();
+        eventually("it fails", is_failing).await;
+
+        assert_eq!(
+            setup.ask("blocked.example").await.message.rcode(),
+            first_code
+        );
+        sleep_ms(150).await;
+        assert!(!is_failing());
+        assert_eq!(
+            setup.ask("blocked.example").await.message.rcode(),
+            Rcode::NXDOMAIN
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_backup_is_not_asked_while_the_name_of_the_provider_is_being_resolved() {
+    let slow_resolver = FakeUpstream::black_hole().await.unwrap();
+    let backup = FakeUpstream::answering().await.unwrap();
+    let setup = ResolverFixture::new(&[&backup], |config| {
+        let provider = UpstreamConfig::Hostname {
+            host: "dns.example.net".to_owned(),
+            port: 53,
+        };
+        config.upstreams.insert(0, provider);
+        config.resolver = vec![slow_resolver.addr()];
+        last_is_backup(config);
+    })
+    .await;
+    assert!(setup.query(&question("early.example")).await.is_err());
+    assert_eq!(backup.count(), 0);
+
+    let stanza = &setup.resolver.stanzas()[0];
+    eventually("the lookup fails", || stanza.states().len() == 2).await;
+    assert_from(&setup.ask("late.example").await, backup.addr());
+}
+
+#[tokio::test(start_paused = true)]
+async fn silent_upstreams_in_order_leave_the_backup_time_for_the_first_client() {
+    let first = FakeUpstream::black_hole().await.unwrap();
+    let second = FakeUpstream::black_hole().await.unwrap();
+    let backup = FakeUpstream::answering().await.unwrap();
+    let setup = ResolverFixture::new(&[&first, &second, &backup], |config| {
+        config.backup_count = 1
+    })
+    .await;
+    assert_slowest(
+        &latencies_at_50_qps(&setup, 1).await,
+        2_600,
+        "the first client",
+    );
 }
 
 fn last_is_backup(config: &mut ForwardConfig) {

@@ -66,6 +66,10 @@ const REFUSED: &[(&str, &str)] = &[
         "more than 15 TOs configured: 16",
     ),
     ("forward . backup=192.0.2.1", "all upstreams are backups"),
+    (
+        "forward . 192.0.2.1 backup=192.0.2.2 { max_fails 0 }",
+        "depends on the health tests",
+    ),
     ("forward . 192.0.2.1 backup=", "invalid address"),
     ("forward . tls://1.1.1.1/x", "paths are not allowed"),
     ("forward . a27.0.0.1", "failed to resolve \"a27.0.0.1\""),
@@ -189,17 +193,15 @@ fn encrypted_upstreams_are_read() {
 }
 
 #[test]
-fn backups_come_last() {
-    let forward = stanza("forward . backup=tls://192.0.2.2 192.0.2.1 backup")
-        .forward
-        .remove(0);
-    let are_encrypted: Vec<_> = forward
-        .upstreams
-        .iter()
-        .map(UpstreamConfig::is_encrypted)
-        .collect();
-    assert_eq!(are_encrypted, [false, false, true]);
-    assert_eq!(forward.backup_count, 1);
+fn the_upstreams_from_the_first_backup_on_are_backups() {
+    for (upstreams, expected) in [
+        ("192.0.2.1 backup", 0),
+        ("192.0.2.1 backup=tls://192.0.2.2 backup=192.0.2.3", 2),
+        ("192.0.2.1 backup=192.0.2.2,192.0.2.3 192.0.2.4", 3),
+    ] {
+        let forward = stanza(&format!("forward . {upstreams}")).forward.remove(0);
+        assert_eq!(forward.backup_count, expected, "{upstreams}");
+    }
 }
 
 #[test]

@@ -28,13 +28,13 @@ struct OvertakenAttempts<L> {
 }
 
 impl<L: LateAnswerHandler> HedgedUpstreamQuery<'_, L> {
-    /// Continues the attempts after the deadline, so that a late answer can be cached.
+    /// Continues the attempts after the client has its response, so that a late answer counts for the
+    /// health of its upstream, and can be cached.
     pub(super) fn continue_late(&self, mut running: RunningUpstreamAttempts) {
-        if self.may_fall_through {
-            return;
-        }
-        let Some(late) = self.late.clone() else {
-            return;
+        let late = if self.may_fall_through {
+            None
+        } else {
+            self.late.clone()
         };
         let Some(permit) = self.acquire_background_permit() else {
             return;
@@ -45,13 +45,15 @@ impl<L: LateAnswerHandler> HedgedUpstreamQuery<'_, L> {
             let _permit = permit;
             let mut is_answered = false;
             while let Some(finished) = running.next().await {
-                match finished.result {
-                    Ok(message) if message.is_bogus() => return late.store(message),
-                    Ok(message) if !is_answered && is_final(&failover, &message) => {
-                        is_answered = true;
-                        late.clone().store(message);
-                    }
-                    _ => {}
+                let (Some(late), Ok(message)) = (&late, finished.result) else {
+                    continue;
+                };
+                if message.is_bogus() {
+                    return late.clone().store(message);
+                }
+                if !is_answered && is_final(&failover, &message) {
+                    is_answered = true;
+                    late.clone().store(message);
                 }
             }
         });

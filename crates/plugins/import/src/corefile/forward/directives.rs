@@ -15,7 +15,7 @@ const BACKUPS: &str = "backup=tls://1.1.1.2%security.cloudflare-dns.com \
 const TIME_SERVER_BACKUPS: &str = "backup=tls://1.1.1.2%security.cloudflare-dns.com backup=1.1.1.2";
 
 const BACKUP_COMMENT: &str =
-    "# Cloudflare is asked only while Quad9 is silent, refuses this host or has a bad certificate.";
+    "# Cloudflare is asked only while Quad9 is down, refuses this host or has a bad certificate.";
 
 const IN_ORDER: [&str; 2] = ["policy sequential", "failover SERVFAIL REFUSED"];
 
@@ -23,7 +23,7 @@ const TIME_SERVERS: &str = "pool.ntp.org ntp.ubuntu.com ntp-bootstrap.ubuntu.com
 
 const TIME_SERVER_COMMENT: [&str; 3] = [
     "# Only the time servers above get here. TLS fails while the date is wrong, so their names",
-    "# may go to the last upstreams unencrypted, and the host can set its clock.",
+    "# may go to the last backups unencrypted, and the host can set its clock.",
     "# The last one also resolves the host names in UPSTREAMS if this host cannot.",
 ];
 
