@@ -57,7 +57,7 @@ impl FakeEngine {
         format!("unix://{}", self.engine.path().display())
     }
 
-    pub(super) fn socket(&self) -> &Path {
+    pub(crate) fn socket(&self) -> &Path {
         self.engine.path()
     }
 

@@ -1,8 +1,9 @@
 //! A server with every kind of listener and one container, and helpers to query it.
 
-use std::fs;
+use std::fs::{self, Permissions};
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -66,6 +67,8 @@ impl EncryptedFixture {
         prepare: impl Fn(ProcessBuilder) -> ProcessBuilder,
     ) -> anyhow::Result<Self> {
         let engine = FakeEngine::in_temp_dir()?;
+        // A server that drops its privileges contacts the engine only afterward.
+        fs::set_permissions(engine.socket(), Permissions::from_mode(0o666))?;
         engine
             .control()
             .run(FakeContainer::new("web", "joyride.host.name", WEB));

@@ -215,7 +215,7 @@ async fn silent_upstreams_in_order_leave_the_backup_time_for_the_first_client() 
     let second = FakeUpstream::black_hole().await.unwrap();
     let backup = FakeUpstream::answering().await.unwrap();
     let setup = ResolverFixture::new(&[&first, &second, &backup], |config| {
-        config.backup_count = 1
+        config.backup_count = 1;
     })
     .await;
     assert_slowest(
