@@ -16,7 +16,6 @@ mod retry;
 pub(crate) mod started;
 pub(crate) mod tcp;
 
-
 use portolan_proto::{Message, Rcode};
 use tokio::time::Instant;
 use tokio_util::sync::{CancellationToken, DropGuard};
