@@ -249,7 +249,7 @@ impl ForwardDraft {
     /// Reports what the directives cannot express.
     pub(crate) fn report(&self, notes: &mut ImportNotes) {
         if self.upstreams.is_empty() {
-            let advice = "none could be imported, so the Corefile forwards to Quad9; set UPSTREAMS to change that";
+            let advice = "none could be imported, so the Corefile forwards to Quad9, with Cloudflare as the backup; set UPSTREAMS to change that";
             notes.differs(Importance::Exposure, "upstreams", advice);
         } else if self.plain_server().is_none() && self.has_room() {
             let advice = "Quad9 is asked, unencrypted, for time servers if the upstreams fail, and for the upstreams' names if this host cannot resolve them; the last forward line sets that address";
