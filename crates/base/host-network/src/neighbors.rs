@@ -22,7 +22,7 @@ pub struct NextHop {
     pub address: IpAddr,
 }
 
-/// What the kernel knows about a neighbor's link-layer address (RFC 4861 §7.3.2).
+/// The kernel's state of a neighbor's link-layer address (RFC 4861 §7.3.2).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NeighborState {
     /// The address is known or not needed, so packets leave at once.

@@ -24,10 +24,10 @@ pub struct RecreatedContainers(watch::Sender<RecreationState>);
 struct RecreationState {
     /// Whether the state directory has yet to be read.
     awaits_store: bool,
-    /// What each recreated container may have from the images of its predecessors.
+    /// The labels and variables that each recreated container may have from earlier images.
     copied: BTreeMap<ContainerId, ImageDefaults>,
-    /// What each container that was renamed to `NAME-old` has from its images, by `NAME`. It is not
-    /// stored, so a change to it wakes no subscriber.
+    /// The inherited labels and variables of each container that was renamed to `NAME-old`, by `NAME`.
+    /// They are not stored, so a change to them wakes no subscriber.
     vacated: BTreeMap<Arc<str>, ImageDefaults>,
 }
 

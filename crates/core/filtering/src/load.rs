@@ -21,7 +21,7 @@ const MAX_LOGGED_LINES: usize = 10;
 /// The number of characters of a line that are shown.
 const MAX_SHOWN_CHARACTERS: usize = 200;
 
-/// What a new version of a list may use, apart from the free memory.
+/// The resources that a new version of a list may use, apart from the free memory.
 #[derive(Debug)]
 pub struct ListAllowance {
     /// The version in use. The names that both have take their memory only once.

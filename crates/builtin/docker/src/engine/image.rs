@@ -10,7 +10,7 @@ use crate::facts::image::{
     ContainerImage, ImageDefaults, ImageId, ImageInspectResult, ImageUnavailable,
 };
 
-/// What an engine says about one image.
+/// The description of one image by its engine.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct ImageDescription {
     defaults: ImageDefaults,

@@ -76,7 +76,7 @@ struct SocketKernel<'a> {
     neighbors: &'a mut Option<NeighborTable>,
 }
 
-/// What the kernel charges for its bookkeeping of one datagram, in octets.
+/// The octets that the kernel charges for its bookkeeping of one datagram.
 const DATAGRAM_OVERHEAD: usize = 832;
 
 /// The time between two checks of the neighbors that datagrams wait for. The kernel announces no event

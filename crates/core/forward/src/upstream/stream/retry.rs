@@ -27,7 +27,7 @@ const MAX_PAUSE: Duration = Duration::from_secs(1);
 /// are still pending afterwards have been accepted.
 const SETTLE_TIME: Duration = Duration::from_millis(5);
 
-/// What is known about a query whose connection has ended.
+/// The facts that decide whether a query is repeated after its connection has ended.
 #[derive(Clone, Copy, Debug)]
 struct LostQuery {
     /// The number of times that it has been repeated so far.
