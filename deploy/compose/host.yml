@@ -33,7 +33,7 @@ services:
       COREDNS_VERSION_PORT: ${COREDNS_VERSION_PORT:-off}
       # Upstream DNS servers, separated by spaces. The default is in coredns/Corefile.
       UPSTREAMS: ${UPSTREAMS:-}
-      # The absolute path of a reverse proxy's files, and its settings. See docs/guides/proxy.md.
+      # The absolute path of a reverse proxy's directory, and its settings. See docs/guides/proxy.md.
       PROXY_FILES: ${PROXY_FILES:-}
       PROXY_DOMAIN: ${PROXY_DOMAIN:-}
       PROXY_ENV: ${PROXY_ENV:-}
@@ -46,13 +46,9 @@ services:
       - /var/run/docker.sock:/var/run/docker.sock:ro
       - ./coredns:/etc/coredns:ro
       - ./hosts.d:/etc/hosts.d:ro
-      # The proxy's files. With the default propagation spelled out, no version of Compose creates
-      # a missing directory.
-      - type: bind
-        source: ${PROXY_FILES:-/dev/null}
-        target: ${PROXY_FILES:-/no-proxy-files}
-        read_only: true
-        bind: {propagation: rprivate}
+      # The proxy's files. In this short form, Docker creates a missing directory and starts
+      # Portolan. The added slashes keep a relative path from stopping it.
+      - /${PROXY_FILES:-dev/null}:/${PROXY_FILES:-no-proxy-files}:ro
       - state:/var/lib/portolan
 
 volumes:

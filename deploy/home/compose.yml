@@ -38,6 +38,8 @@ services:
       PROXY_DOMAIN: ${PROXY_DOMAIN:-}
       PROXY_ENV: ${PROXY_ENV:-}
       PROXY_ADDRESS: ${PROXY_ADDRESS:-}
+      # The ID of another user than 1000, if the proxy writes files that only its own user can read.
+      PORTOLAN_USER: ${PORTOLAN_USER:-}
       # For several hosts, set these to `true` and to the same secret on each. The guide makes one.
       CLUSTER_ENABLED: ${CLUSTER_ENABLED:-}
       CLUSTER_SECRET: ${CLUSTER_SECRET:-}
@@ -56,13 +58,9 @@ services:
       - /var/run/docker.sock:/var/run/docker.sock:ro
       # Set CONFIG_DIRECTORY=./local to use your own copy of the Corefile.
       - ${CONFIG_DIRECTORY:-.}:/etc/coredns:ro
-      # The proxy's files. With the default propagation spelled out, no version of Compose creates
-      # a missing directory.
-      - type: bind
-        source: ${PROXY_FILES:-/dev/null}
-        target: ${PROXY_FILES:-/no-proxy-files}
-        read_only: true
-        bind: {propagation: rprivate}
+      # The proxy's files. In this short form, Docker creates a missing directory and starts
+      # Portolan. The added slashes keep a relative path from stopping it.
+      - /${PROXY_FILES:-dev/null}:/${PROXY_FILES:-no-proxy-files}:ro
       - state:/var/lib/portolan
     deploy:
       resources:
