@@ -20,6 +20,8 @@ pub struct HostAddresses {
     /// Whether the address of the default route is detected and added. True if no address is given,
     /// or if `0.0.0.0` is.
     pub detect: bool,
+    /// Whether `::` is given, which asks for the detected IPv6 address where that is not the default.
+    pub asks_for_ipv6: bool,
 }
 
 impl HostAddresses {
@@ -29,6 +31,7 @@ impl HostAddresses {
             addresses: Vec::new(),
             public: Vec::new(),
             detect: true,
+            asks_for_ipv6: false,
         }
     }
 
@@ -38,6 +41,7 @@ impl HostAddresses {
             addresses: Vec::new(),
             public: Vec::new(),
             detect: false,
+            asks_for_ipv6: false,
         };
         for text in texts {
             let target = text.parse().map_err(|_| text)?;
@@ -47,6 +51,7 @@ impl HostAddresses {
             };
             if address.is_unspecified() {
                 host.detect = true;
+                host.asks_for_ipv6 |= address.is_ipv6();
             } else if !host.addresses.contains(&address) {
                 host.addresses.push(address);
             }
