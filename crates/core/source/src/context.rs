@@ -9,6 +9,7 @@ use portolan_health::HealthProber;
 use portolan_host_network::HostAddressContext;
 use portolan_proto::Name;
 use portolan_runtime::Tasks;
+use portolan_sites::ProxyDirectory;
 use portolan_state::{SharedSettings, StateDirectory};
 use portolan_table::writer::TableBuilderHandle;
 use portolan_table::{DesiredRecordStore, RecordChangeBatch, RecordTable, TableLayerId};
@@ -40,6 +41,8 @@ pub struct SourceServices {
     pub lost_addresses: watch::Receiver<BTreeSet<IpAddr>>,
     /// The public addresses of this host.
     pub public_addresses: watch::Receiver<PublicAddresses>,
+    /// The containers of this host that run reverse proxies.
+    pub proxies: ProxyDirectory,
     /// Whether the process has switched to its final user, or has no switch to make. Sources start
     /// no other program before that.
     pub has_final_user: watch::Receiver<bool>,
@@ -61,6 +64,8 @@ pub struct SourceContext<'a> {
     /// The addresses to which the containers of the block point, if it has some and the source
     /// [follows them](crate::SourceEffects::follows_containers).
     pub container_host: Option<&'a HostAddresses>,
+    /// Whether the block gives its names to other DNS servers, if the source [has sites](crate::SourceEffects::has_sites).
+    pub exports_names: bool,
     /// The store for the records that it wants published, if a publisher or another member may read them.
     pub desired: Option<DesiredRecordStore>,
     /// Whether publishers may want all of its names, and not only those that ask to be published.

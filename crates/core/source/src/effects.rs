@@ -16,6 +16,8 @@ pub struct SourceEffects<'a> {
     pub host: Option<&'a HostAddresses>,
     /// Whether its names point to the [addresses of the block's containers](crate::SourceContext::container_host).
     pub follows_containers: bool,
+    /// Whether some of its names may be sites of a reverse proxy.
+    pub has_sites: bool,
     /// The first place at which it uses the public address of `wan-address`.
     pub public_address_use: Option<&'a SourcePosition>,
     /// Whether it gives this host's address to the name servers of the block's zones.

@@ -1,11 +1,13 @@
 //! The questions that `explain` and `status` ask a running source.
 
 use std::any::Any;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::SystemTime;
 
 use portolan_proto::Name;
-use portolan_table::{RecordSource, SourceDetails, SourceGroupKind};
+use portolan_sites::LeftOutReason;
+use portolan_table::{RecordSource, SourceDetails, SourceGroupKind, WildcardDepth};
 
 /// Gives the details of a running source that the record table does not have.
 pub trait SourceInspector: Any + Send + Sync {
@@ -18,6 +20,26 @@ pub trait SourceInspector: Any + Send + Sync {
     fn search(&self, _name: &Name, _sources: Vec<RecordSource>) -> Option<FileSearch> {
         None
     }
+
+    /// Returns the sites that it has found, and to which a rule gives no name.
+    fn left_out_sites(&self) -> Arc<[LeftOutSite]> {
+        Arc::default()
+    }
+}
+
+/// A site of a reverse proxy that gets no name, because the proxy does not serve it to the LAN.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LeftOutSite {
+    /// The name that the site has in the proxy.
+    pub name: Name,
+    /// The number of labels that the name matches, if it is a wildcard.
+    pub wildcard_depth: WildcardDepth,
+    /// The source that its rows would have.
+    pub source: RecordSource,
+    /// The rule that leaves it out.
+    pub reason: LeftOutReason,
+    /// The address that a record for it should have, if the host has one.
+    pub address: Option<IpAddr>,
 }
 
 /// A search that may block, because it reads files.

@@ -34,7 +34,7 @@ use portolan_table::SourceKind;
 pub use self::configured::{ConfiguredSource, SharedSourceStates, SourceDefinition, SourceInBlock};
 pub use self::context::{SourceContext, SourceServices};
 pub use self::effects::{Publishing, SourceEffects, SourceUsage};
-pub use self::inspector::{FileSearch, GroupStatus, NameMention, SourceInspector};
+pub use self::inspector::{FileSearch, GroupStatus, LeftOutSite, NameMention, SourceInspector};
 pub use self::lookup::{LayerRole, LookupSettings, SourceLayer};
 pub use self::sender::RowSender;
 pub use self::started::{ReadinessGate, StartedSource};

@@ -101,6 +101,7 @@ impl RunningRecordSource {
             block: block.subscribe(),
             name_servers: &setup.name_servers,
             container_host: setup.container_host.as_ref(),
+            exports_names: setup.exports_names,
             desired: match &publish_input {
                 Some(input) => Some(input.own.clone()),
                 None => desired.clone(),

@@ -7,6 +7,7 @@ use portolan_health::HealthProber;
 use portolan_pool::{PoolDirectives, PoolRegistry};
 use portolan_runtime::UsagePool;
 use portolan_runtime::readiness::Readiness;
+use portolan_sites::ProxyDirectory;
 use portolan_source::{SharedSourceStates, SourceServices};
 use portolan_table::writer::TableBuilderHandle;
 use portolan_wan::WanMonitor;
@@ -55,6 +56,7 @@ impl RecordSourceServices {
             second_addresses: network.second_addresses(),
             lost_addresses: network.lost(),
             public_addresses: process.wan.public(),
+            proxies: ProxyDirectory::default(),
             has_final_user: has_final_user.subscribe(),
             is_container: container::is_main_process(),
             tasks: process.tasks.clone(),

@@ -15,6 +15,8 @@ pub(crate) struct SourceSetup {
     pub(super) name_servers: Vec<Name>,
     /// The addresses of the block's containers, if the source follows them.
     pub(super) container_host: Option<HostAddresses>,
+    /// Whether the source has sites, and the block gives its names to other DNS servers.
+    pub(super) exports_names: bool,
     /// Whether a publisher takes the records that ask to be published.
     pub(super) is_published: bool,
     /// The publishers for which the source's records are merged with those of the block's other sources.
@@ -44,6 +46,7 @@ impl SourceSetup {
             source: source.clone(),
             name_servers,
             container_host,
+            exports_names: effects.has_sites && (block.publishes() || !block.transfer.is_empty()),
             is_published,
             collecting_publishers: if is_published || publishes_all_names {
                 collecting_publishers(block)
@@ -66,6 +69,7 @@ impl PartialEq for SourceSetup {
         self.source.runs_like(&other.source)
             && self.name_servers == other.name_servers
             && self.container_host == other.container_host
+            && self.exports_names == other.exports_names
             && self.is_published == other.is_published
             && self.collecting_publishers == other.collecting_publishers
     }
