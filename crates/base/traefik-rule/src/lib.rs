@@ -15,5 +15,8 @@ mod tokens;
 pub use error::{MAX_DEPTH, MAX_RULE, RuleError};
 pub use rule::{InvalidHostName, RouterRule};
 
+/// The service of a router that only redirects or gets a certificate.
+pub const NO_SERVICE: &str = "noop@internal";
+
 /// The usual names of Traefik's entry point for HTTPS.
 pub const HTTPS_ENTRY_POINTS: [&str; 3] = ["websecure", "web-secure", "https"];

@@ -29,6 +29,8 @@ use crate::tokens::{RuleLexer, Token};
 pub struct RouterRule {
     /// The host names that the rule matches, without duplicates, in the order written.
     pub names: Vec<Name>,
+    /// The wildcards among `names` that match any number of labels. Traefik writes them with two stars.
+    pub deep_wildcards: Vec<Name>,
     /// The host matcher arguments that are not valid host names.
     pub bad_names: Vec<InvalidHostName>,
     /// Whether the rule also matches hosts by regular expression. Those names cannot be listed.
@@ -204,17 +206,25 @@ impl RuleParser {
             MatcherKind::Pattern => self.rule.has_pattern = true,
             // A catch-all names no host.
             MatcherKind::Host | MatcherKind::Sni if text == "*" => {}
-            MatcherKind::Host | MatcherKind::Sni => match Name::from_host(&text) {
-                Ok(name) => {
-                    if self.seen.insert(name.clone()) {
-                        self.rule.names.push(name);
-                    }
+            MatcherKind::Host | MatcherKind::Sni => self.add_host(text),
+        }
+    }
+
+    fn add_host(&mut self, text: Cow<'_, str>) {
+        let is_deep = text.starts_with("**.");
+        match Name::from_host(&text[usize::from(is_deep)..]) {
+            Ok(name) => {
+                if is_deep {
+                    self.rule.deep_wildcards.push(name.clone());
                 }
-                Err(error) => {
-                    let text = text.into_owned();
-                    self.rule.bad_names.push(InvalidHostName { text, error });
+                if self.seen.insert(name.clone()) {
+                    self.rule.names.push(name);
                 }
-            },
+            }
+            Err(error) => {
+                let text = text.into_owned();
+                self.rule.bad_names.push(InvalidHostName { text, error });
+            }
         }
     }
 }

@@ -3,6 +3,13 @@ use proptest::prelude::*;
 use super::*;
 
 #[test]
+fn two_stars_give_a_wildcard_for_any_number_of_labels() {
+    let rule = RouterRule::parse("Host(`**.a.example`, `*.b.example`, `***.c.example`)").unwrap();
+    assert_eq!(rule.deep_wildcards, ["*.a.example".parse().unwrap()]);
+    assert_eq!((rule.names.len(), rule.bad_names.len()), (2, 1));
+}
+
+#[test]
 fn host_names_are_extracted_from_v2_and_v3_rules() {
     for (text, expected) in [
         ("Host(`a.example`)", "a.example."),
