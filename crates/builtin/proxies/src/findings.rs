@@ -6,13 +6,12 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use portolan_proto::Name;
-use portolan_table::SitePort;
 
-use crate::environment::is_variable_character;
+use crate::environment::{EnvVariables, is_variable_character};
 use crate::includes::{IncludeFault, IncludeListing};
-use crate::site::{Place, Proxy, Site};
+use crate::site::{Place, Proxy, Site, SiteService};
 use crate::tree::ConfigRoot;
-use crate::{MAX_FILES, MAX_NAMES};
+use crate::{MAX_FILES, MAX_NAMES, MAX_VARIABLES};
 
 /// The result of searching the files below one configured path.
 #[derive(Debug)]
@@ -23,6 +22,8 @@ pub(crate) struct Findings<'t> {
     pub(crate) omissions: BTreeSet<Omission>,
     /// The includes that the search has asked for, as absolute patterns.
     pub(crate) patterns: BTreeSet<PathBuf>,
+    /// The variables that names need, and that have no value.
+    pub(crate) wanted_variables: BTreeSet<String>,
 }
 
 /// A place that may have names which are not served.
@@ -37,13 +38,17 @@ pub(crate) struct Omission {
 pub(crate) enum OmissionCause {
     /// The name needs this variable.
     Variable(String),
+    /// The name is `localhost` or below it, unless the proxy has this variable.
+    LocalDefault(String),
     /// The name ends in `.*`, and no domain is configured.
     NoDomain,
     /// The name has a placeholder that only the proxy can fill in.
     Placeholder,
     /// The names are selected by a regular expression, a header or another condition.
     Expression,
-    /// The site has a wildcard, and a part that is unknown and may have host matchers.
+    /// The names are in a map by which nginx passes on connections without reading their requests.
+    StreamMap,
+    /// The site has a wildcard, and only a part of it that is unknown could serve its names.
     DoubtfulWildcard,
     /// The name is not valid, for this reason.
     InvalidName(String),
@@ -57,6 +62,8 @@ pub(crate) enum OmissionCause {
     Loop,
     /// The includes are nested too deeply, or repeat each other too often.
     TooComplex,
+    /// The includes do not fit into the memory limit of this many MiB.
+    NoMemoryToExpand(u64),
     /// The directive has too many names.
     TooManyNames,
     /// This and later names do not fit into the memory limit of this many MiB.
@@ -80,6 +87,23 @@ impl<'t> Findings<'t> {
             sites: Vec::new(),
             omissions: BTreeSet::new(),
             patterns: BTreeSet::new(),
+            wanted_variables: BTreeSet::new(),
+        }
+    }
+
+    pub(crate) fn root(&self) -> &'t ConfigRoot {
+        self.root
+    }
+
+    /// Returns the values of the proxy's variables.
+    pub(crate) fn variables(&self) -> &'t EnvVariables {
+        &self.root.variables
+    }
+
+    /// Notes that the value of a variable would make a difference.
+    pub(crate) fn want_variable(&mut self, name: &str) {
+        if self.wanted_variables.len() < MAX_VARIABLES {
+            self.wanted_variables.insert(name.to_owned());
         }
     }
 
@@ -108,18 +132,18 @@ impl<'t> Findings<'t> {
     }
 
     /// Adds the site for a host, unless that is an address or another word that stands for no DNS name.
-    pub(crate) fn add_host(&mut self, host: &str, place: Place, port: Option<SitePort>) {
+    pub(crate) fn add_host(&mut self, host: &str, place: Place, service: &SiteService) {
         if !is_meant_as_name(host) {
             return;
         }
         match Name::from_host(host) {
             Ok(name) if is_localhost(&name) => {}
-            Ok(name) => self.add_site(name, place, port),
+            Ok(name) => self.add_site(name, place, service.clone()),
             Err(error) => self.omit(OmissionCause::InvalidName(error.to_string()), place),
         }
     }
 
-    pub(crate) fn add_site(&mut self, name: Name, place: Place, port: Option<SitePort>) {
+    pub(crate) fn add_site(&mut self, name: Name, place: Place, service: SiteService) {
         if self.sites.len() == MAX_SITES {
             self.omissions.insert(Omission::too_many_names(&place));
             return;
@@ -129,11 +153,14 @@ impl<'t> Findings<'t> {
             proxy: self.proxy,
             root: Arc::clone(&self.root.path),
             place,
-            port,
+            service,
         });
     }
 
     pub(crate) fn omit(&mut self, cause: OmissionCause, place: Place) {
+        if let OmissionCause::Variable(name) = &cause {
+            self.want_variable(name);
+        }
         if self.omissions.len() < MAX_OMISSIONS {
             self.omissions.insert(Omission { cause, place });
         }
@@ -157,17 +184,18 @@ impl OmissionCause {
     /// Returns a few words that tell the causes of one line apart.
     pub(crate) fn summary(&self) -> &str {
         match self {
-            Self::Variable(text) | Self::InvalidName(text) => text,
+            Self::Variable(text) | Self::LocalDefault(text) | Self::InvalidName(text) => text,
             Self::NoDomain => "domain",
             Self::Placeholder => "placeholder",
             Self::Expression => "expression",
+            Self::StreamMap => "stream",
             Self::DoubtfulWildcard => "wildcard",
             Self::StrayLine => "outside of a site",
             Self::Include(_) | Self::OutsideOfNamedSite => "include",
             Self::Loop => "loop",
             Self::TooComplex => "includes",
             Self::TooManyNames => "names",
-            Self::NoMemory(_) => "memory",
+            Self::NoMemory(_) | Self::NoMemoryToExpand(_) => "memory",
         }
     }
 

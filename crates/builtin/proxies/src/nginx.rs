@@ -1,23 +1,28 @@
 //! Finds the sites in the files of nginx, and of the programs that are built on it.
 
 mod lexer;
+mod listen;
+mod routing;
 mod syntax;
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 use std::path::Path;
 use std::sync::Arc;
 
-use portolan_table::SitePort;
+use portolan_sites::{Listener, SiteAction};
+use portolan_table::{SitePort, WildcardDepth};
 
+use self::routing::{Routing, RoutingStep};
 pub(crate) use self::syntax::NginxFile;
 use self::syntax::Statement;
 use crate::MAX_DEPTH;
 use crate::environment::{EnvVariables, is_variable_character};
+use crate::expansion::{ExpansionBudget, FILE_COST};
 use crate::findings::{Findings, OmissionCause};
 use crate::includes::IncludeFault;
-use crate::layout::Layout;
-use crate::site::{HTTP, Place, link_order};
-use crate::tree::{ConfigFile, ConfigTree};
+use crate::layout::{Layout, MAIN_FILE, SITE_DIRECTORIES, TEMPLATES};
+use crate::site::{HTTP, Place, SiteService, link_order};
+use crate::tree::{ConfigFile, ConfigRoot, ConfigTree};
 
 /// A walk through the files of one configuration, in the order in which nginx reads them.
 struct NginxWalk<'w, 't> {
@@ -26,29 +31,36 @@ struct NginxWalk<'w, 't> {
     findings: &'w mut Findings<'t>,
     /// The files that are being read, the outermost first.
     open_files: Vec<&'t Arc<str>>,
-    steps_left: usize,
+    /// The files that have been read at least once.
+    read_files: HashSet<&'t Arc<str>>,
+    budget: ExpansionBudget,
 }
 
 /// The settings of one `server` block, including those from its includes.
 #[derive(Default)]
 struct ServerBlock<'t> {
     names: Vec<(&'t str, Place)>,
-    /// The port of each `listen`, or `None` for one that a browser cannot use.
-    ports: Vec<Option<SitePort>>,
+    listeners: BTreeSet<Listener>,
+    has_ssl_on: bool,
+    routing: Routing,
     /// Its includes that lead out of the configured paths.
     outside_includes: Vec<Place>,
 }
 
-/// The maximum number of files and statements in one walk. Files that include each other repeatedly could
-/// otherwise take exponential time.
-const MAX_STEPS: usize = 1_000_000;
+/// The limit on the time of a walk, in files and statements.
+const MAX_COST: usize = 2_000_000;
+
+/// The memory that a server block takes for a name or an include, in a vector that doubles.
+const ENTRY_BYTES: usize = 2 * size_of::<(&str, Place)>();
+
+/// The maximum number of listeners that are kept for a server block. Any further ones count as unknown.
+const MAX_LISTENERS: usize = 64;
 
 /// The starts of the paths that certbot and NPMplus include into each site. They have no names, so it is no
 /// fault that they are outside of the configured paths.
 const IGNORED_INCLUDE_PREFIXES: [&str; 2] = ["/etc/letsencrypt/", "/data/custom_nginx/server_"];
 
-/// The official image fills in the variables of these files, and writes them to `conf.d`.
-const TEMPLATES: &str = "templates/*.conf.template";
+const CONF_D: &str = "conf.d/*.conf";
 
 /// Variables that people write for a site without a name. They are not replaced in `server_name`.
 const REQUEST_VARIABLES: [&str; 3] = ["$host", "$http_host", "$server_addr"];
@@ -64,10 +76,17 @@ pub(crate) fn find_sites<'t>(
         layout,
         findings,
         open_files: Vec::new(),
-        steps_left: MAX_STEPS,
+        read_files: HashSet::new(),
+        budget: ExpansionBudget::new(MAX_COST),
     };
     for entry in &layout.entries {
         walk.include(entry, &layout.place(entry), None);
+    }
+    // A file without an `http` block is not the main one, whatever its name. It is mounted into that of an image.
+    if layout.entries == [MAIN_FILE] && !layout.is_single_file && !walk.has_read_http() {
+        for entry in SITE_DIRECTORIES {
+            walk.include(entry, &layout.place(entry), None);
+        }
     }
 }
 
@@ -81,24 +100,50 @@ impl<'t> NginxWalk<'_, 't> {
             return;
         }
         let listing = self.findings.include(self.layout.pattern(pattern));
-        // A missing file is no fault, because an image has files such as `mime.types` itself.
-        if listing.fault == Some(IncludeFault::Outside) {
-            let cause = OmissionCause::Include(IncludeFault::Outside);
-            match &mut server {
-                Some(server) => server.outside_includes.push(place.clone()),
-                None => self.findings.omit(cause, place.clone()),
+        self.budget.spend(FILE_COST, false);
+        match (listing.fault, &mut server) {
+            // A missing file is no fault, because an image has files such as `mime.types` itself.
+            (None | Some(IncludeFault::NoFile), _) | (Some(IncludeFault::NoDirectory), Some(_)) => {
             }
+            (Some(IncludeFault::NoDirectory), None) => self.omit_missing_directory(pattern, place),
+            (Some(IncludeFault::Outside), Some(server)) => {
+                self.budget.hold(ENTRY_BYTES);
+                server.outside_includes.push(place.clone());
+            }
+            (Some(fault), _) => self
+                .findings
+                .omit(OmissionCause::Include(fault), place.clone()),
         }
         self.read_files(&listing.files, place, server.as_deref_mut());
-        if server.is_none() && self.steps_left > 0 && pattern.ends_with("conf.d/*.conf") {
+        if server.is_none() && pattern.ends_with(CONF_D) {
             self.include_templates(&listing.files, place);
         }
+    }
+
+    /// Reports a missing directory of sites, which a container that we do not know may get under another name.
+    fn omit_missing_directory(&mut self, pattern: &str, place: &Place) {
+        if self.layout.has_unread_sites && place.line.is_some() && pattern.ends_with(CONF_D) {
+            let cause = OmissionCause::Include(IncludeFault::NoDirectory);
+            self.findings.omit(cause, place.clone());
+        }
+    }
+
+    fn has_read_http(&self) -> bool {
+        self.read_files
+            .iter()
+            .any(|path| match self.tree.files.get(*path) {
+                Some(ConfigFile::Nginx(file)) => file.has_http,
+                _ => false,
+            })
     }
 
     /// Reads the templates whose results are not among `rendered`, because they exist only in the container.
     fn include_templates(&mut self, rendered: &[Arc<str>], place: &Place) {
         let templates = &self.findings.include(self.layout.pattern(TEMPLATES)).files;
-        self.steps_left = self.steps_left.saturating_sub(templates.len());
+        if templates.is_empty() || self.budget.exhaustion(false).is_some() {
+            return;
+        }
+        self.budget.spend(rendered.len() + templates.len(), false);
         let rendered: HashSet<_> = rendered
             .iter()
             .map(|file| Path::new(&**file).file_name())
@@ -116,19 +161,46 @@ impl<'t> NginxWalk<'_, 't> {
         mut server: Option<&mut ServerBlock<'t>>,
     ) {
         for path in files {
-            if self.steps_left == 0 || self.open_files.len() == MAX_DEPTH {
-                self.findings.omit(OmissionCause::TooComplex, place.clone());
-                return;
+            let is_repeated = self.read_files.contains(path);
+            let is_too_deep = self.open_files.len() == MAX_DEPTH;
+            let exhaustion = self.budget.exhaustion(is_repeated);
+            if let Some(cause) =
+                exhaustion.or_else(|| is_too_deep.then_some(OmissionCause::TooComplex))
+            {
+                // The part that is not read may serve requests.
+                if let Some(server) = server {
+                    server.routing.add(RoutingStep::ServingLocation);
+                }
+                return self.findings.omit(cause, place.clone());
             }
-            self.steps_left -= 1;
+            self.budget.spend(1, is_repeated);
             if self.open_files.contains(&path) {
                 self.findings.omit(OmissionCause::Loop, place.clone());
             } else if let Some(ConfigFile::Nginx(file)) = self.tree.files.get(path) {
-                self.open_files.push(path);
-                self.read(path, &file.statements, server.as_deref_mut());
-                self.open_files.pop();
+                self.read_file(path, file, server.as_deref_mut());
             }
         }
+    }
+
+    fn read_file(
+        &mut self,
+        path: &'t Arc<str>,
+        file: &'t NginxFile,
+        server: Option<&mut ServerBlock<'t>>,
+    ) {
+        let cost = file.statements.iter().map(Statement::cost).sum();
+        let is_repeated = !self.read_files.insert(path);
+        if !is_repeated {
+            self.budget.earn(cost);
+        }
+        self.budget.spend(cost, is_repeated);
+        if let Some(line) = file.stream_map_line {
+            self.findings
+                .omit(OmissionCause::StreamMap, Place::new(path, line));
+        }
+        self.open_files.push(path);
+        self.read(path, &file.statements, server);
+        self.open_files.pop();
     }
 
     fn read(
@@ -137,7 +209,6 @@ impl<'t> NginxWalk<'_, 't> {
         statements: &'t [Statement],
         mut server: Option<&mut ServerBlock<'t>>,
     ) {
-        self.steps_left = self.steps_left.saturating_sub(statements.len());
         for statement in statements {
             match (statement, server.as_deref_mut()) {
                 (Statement::Include { pattern, line }, server) => {
@@ -149,16 +220,21 @@ impl<'t> NginxWalk<'_, 't> {
                     self.add_server(server);
                 }
                 (Statement::ServerName { name, line }, Some(server)) => {
+                    self.budget.hold(ENTRY_BYTES);
                     server.names.push((name, Place::new(path, *line)));
                 }
-                (Statement::Listen(port), Some(server)) => server.ports.push(*port),
-                (Statement::Server(_), Some(_))
-                | (Statement::ServerName { .. } | Statement::Listen(_), None) => {}
+                (Statement::Listen(listener), Some(server)) => server.add_listener(*listener),
+                (Statement::SslOn, Some(server)) => server.has_ssl_on = true,
+                (Statement::Routing(step), Some(server)) => server.routing.add(*step),
+                (Statement::Server(_), Some(_)) | (_, None) => {}
             }
         }
     }
 
     fn add_server(&mut self, server: ServerBlock<'t>) {
+        let service = server.service();
+        self.budget
+            .release(ENTRY_BYTES * (server.names.len() + server.outside_includes.len()));
         for place in server.outside_includes {
             let cause = if server.names.is_empty() {
                 OmissionCause::Include(IncludeFault::Outside)
@@ -167,16 +243,11 @@ impl<'t> NginxWalk<'_, 't> {
             };
             self.findings.omit(cause, place);
         }
-        let best_port = server
-            .ports
-            .into_iter()
-            .min_by_key(|port| link_order(*port));
-        let port = best_port.unwrap_or(Some(HTTP));
         for (name, place) in server.names {
-            match hosts_of(name, self.tree) {
+            match hosts_of(name, self.findings.root()) {
                 Ok(hosts) => {
                     for host in hosts {
-                        self.findings.add_host(&host, place.clone(), port);
+                        self.findings.add_host(&host, place.clone(), &service);
                     }
                 }
                 Err(cause) => self.findings.omit(cause, place),
@@ -185,8 +256,55 @@ impl<'t> NginxWalk<'_, 't> {
     }
 }
 
+impl ServerBlock<'_> {
+    fn add_listener(&mut self, listener: Listener) {
+        if self.listeners.len() < MAX_LISTENERS {
+            self.listeners.insert(listener);
+        } else {
+            self.listeners.insert(Listener::UNKNOWN);
+        }
+    }
+
+    fn service(&self) -> SiteService {
+        let mut listeners: Vec<_> = self.listeners.iter().copied().collect();
+        if listeners.is_empty() {
+            listeners.push(Listener::at_port(HTTP.number, false));
+        }
+        for listener in &mut listeners {
+            listener.is_https |= self.has_ssl_on;
+        }
+        let port = listeners
+            .iter()
+            .filter_map(|listener| {
+                Some(SitePort {
+                    number: listener.port?,
+                    is_https: listener.is_https,
+                })
+            })
+            .min_by_key(|port| link_order(Some(*port)));
+        // An include that cannot be read may have a location, or the only `listen` with TLS.
+        let mut routing = self.routing;
+        if !self.outside_includes.is_empty() {
+            routing.add(RoutingStep::ServingLocation);
+            if !listeners.iter().any(|listener| listener.is_https) {
+                listeners.push(Listener::UNKNOWN);
+            }
+        }
+        SiteService {
+            port,
+            listeners: listeners.into(),
+            action: if routing.ends_all() {
+                SiteAction::Rejects
+            } else {
+                SiteAction::Serves
+            },
+            wildcard_depth: WildcardDepth::Any,
+        }
+    }
+}
+
 /// Returns the hosts that one argument of `server_name` stands for.
-fn hosts_of(argument: &str, tree: &ConfigTree) -> Result<Vec<String>, OmissionCause> {
+fn hosts_of(argument: &str, root: &ConfigRoot) -> Result<Vec<String>, OmissionCause> {
     if argument.starts_with('~') {
         return Err(OmissionCause::Expression);
     }
@@ -194,32 +312,38 @@ fn hosts_of(argument: &str, tree: &ConfigTree) -> Result<Vec<String>, OmissionCa
         return Ok(Vec::new());
     }
     if !argument.contains('$') {
-        return complete(argument, tree);
+        return complete(argument, root);
     }
     // The variable of a template may stand for several arguments.
     let mut hosts = Vec::new();
-    for name in with_variables(argument, &tree.variables)?.split_whitespace() {
-        hosts.extend(complete(name, tree)?);
+    for name in with_variables(argument, &root.variables)?.split_whitespace() {
+        hosts.extend(complete(name, root)?);
     }
     Ok(hosts)
 }
 
 /// Returns the hosts of a name that may start with `.` or end with `.*`.
-fn complete(name: &str, tree: &ConfigTree) -> Result<Vec<String>, OmissionCause> {
+fn complete(name: &str, root: &ConfigRoot) -> Result<Vec<String>, OmissionCause> {
     if let Some(domain) = name.strip_prefix('.') {
         return Ok(vec![domain.to_owned(), format!("*.{domain}")]);
     }
     let Some(start) = name.strip_suffix(".*") else {
         return Ok(vec![name.to_owned()]);
     };
-    if tree.domains.is_empty() {
+    if root.domains.is_empty() {
         return Err(OmissionCause::NoDomain);
     }
-    let hosts = tree
+    let in_domains = root
         .domains
         .iter()
         .map(|domain| format!("{start}.{domain}"));
-    Ok(hosts.collect())
+    let prefix = format!("{start}.");
+    let certified = root
+        .extra_hosts
+        .iter()
+        .filter(|host| host.starts_with(&prefix))
+        .cloned();
+    Ok(in_domains.chain(certified).collect())
 }
 
 /// Replaces `$NAME` and `${NAME}`, such as `$hostname` and the variables of a template.
@@ -241,5 +365,7 @@ fn with_variables(text: &str, variables: &EnvVariables) -> Result<String, Omissi
     Ok(result)
 }
 
+#[cfg(test)]
+mod action_tests;
 #[cfg(test)]
 mod tests;

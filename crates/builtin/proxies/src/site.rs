@@ -1,20 +1,12 @@
-//! The proxies, and the sites that are found in their files.
+//! The sites that are found in the files of proxies.
 
 use std::fmt;
 use std::sync::Arc;
 
 use portolan_proto::Name;
-use portolan_table::SitePort;
-use serde::{Deserialize, Serialize};
-
-/// A reverse proxy whose files can be read.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub(crate) enum Proxy {
-    Nginx,
-    Caddy,
-    Traefik,
-}
+pub(crate) use portolan_sites::Proxy;
+use portolan_sites::{Listener, SiteAction};
+use portolan_table::{SitePort, WildcardDepth};
 
 /// One name that a proxy serves.
 #[derive(Clone, Debug)]
@@ -24,8 +16,18 @@ pub(crate) struct Site {
     /// The configured path below which it was found.
     pub(crate) root: Arc<str>,
     pub(crate) place: Place,
+    pub(crate) service: SiteService,
+}
+
+/// The way in which a proxy serves a name.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct SiteService {
     /// The port for browsers, if it is known.
     pub(crate) port: Option<SitePort>,
+    pub(crate) listeners: Arc<[Listener]>,
+    pub(crate) action: SiteAction,
+    /// The number of labels that the name matches if it is a wildcard.
+    pub(crate) wildcard_depth: WildcardDepth,
 }
 
 /// A file, with a line in it if that is known.
@@ -50,7 +52,17 @@ pub(crate) const HTTPS: SitePort = SitePort {
 impl Site {
     /// Returns whether the name is a wildcard that matches only one label.
     pub(crate) fn is_narrow_wildcard(&self) -> bool {
-        self.name.is_wildcard() && self.proxy != Proxy::Nginx
+        self.name.is_wildcard() && self.service.wildcard_depth == WildcardDepth::One
+    }
+
+    /// Returns whether the name is a wildcard below which this site serves nothing.
+    pub(crate) fn is_idle_wildcard(&self) -> bool {
+        self.name.is_wildcard() && self.service.action == SiteAction::Rejects
+    }
+
+    /// Returns the key under which sites have the same name. Wildcards of two depths are written alike.
+    pub(crate) fn name_key(&self) -> (&Name, bool) {
+        (&self.name, self.is_narrow_wildcard())
     }
 }
 
@@ -60,16 +72,6 @@ impl Place {
             file: Arc::clone(file),
             line: Some(line),
         }
-    }
-}
-
-impl fmt::Display for Proxy {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Nginx => "nginx",
-            Self::Caddy => "Caddy",
-            Self::Traefik => "Traefik",
-        })
     }
 }
 

@@ -22,12 +22,23 @@ pub(crate) enum SyntaxErrorKind {
     TooDeep,
     #[error("the file has too many words, so split it")]
     TooManyWords,
+    #[error("the file has zeros in place of text, as after a power cut")]
+    Zeros,
 }
 
 impl SyntaxErrorKind {
     pub(crate) fn at(self, line: u32) -> SyntaxError {
         SyntaxError { line, kind: self }
     }
+}
+
+/// Returns the length of the text before its first zero byte, and the error for that byte if there is one.
+pub(crate) fn length_before_zeros(text: &[u8]) -> (usize, Option<SyntaxError>) {
+    let Some(length) = memchr::memchr(0, text) else {
+        return (text.len(), None);
+    };
+    let line = count_lines(&text[..length]).saturating_add(1);
+    (length, Some(SyntaxErrorKind::Zeros.at(line)))
 }
 
 /// Returns the number of line feeds in `text`.

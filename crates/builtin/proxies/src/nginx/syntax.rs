@@ -1,10 +1,12 @@
-//! Reduces a file of nginx to the statements that decide its names.
+//! Reduces a file of nginx to the statements that decide its names, and where it serves them.
 
-use portolan_table::SitePort;
+use portolan_sites::Listener;
 
 use super::lexer::{Lexer, Token};
-use crate::site::HTTP;
-use crate::syntax_error::{SyntaxError, SyntaxErrorKind};
+use super::listen::parse_listen;
+use super::routing::{Routing, RoutingStep};
+use crate::expansion::BYTES_PER_COST;
+use crate::syntax_error::{SyntaxError, SyntaxErrorKind, length_before_zeros};
 use crate::{MAX_DEPTH, MAX_NAMES};
 
 /// A file that may be the main one, or be included in `http` or in `server`.
@@ -12,6 +14,10 @@ use crate::{MAX_DEPTH, MAX_NAMES};
 pub(crate) struct NginxFile {
     /// The statements of its `http` block if it has one, and otherwise those at its top level.
     pub(super) statements: Box<[Statement]>,
+    /// Whether it has an `http` block, as only a main file does.
+    pub(super) has_http: bool,
+    /// The line of a map that selects backends by the name in a TLS handshake.
+    pub(super) stream_map_line: Option<u32>,
 }
 
 /// A directive that concerns names.
@@ -27,8 +33,10 @@ pub(super) enum Statement {
         name: Box<str>,
         line: u32,
     },
-    /// A `listen` directive, with its port if a browser can use that.
-    Listen(Option<SitePort>),
+    Listen(Listener),
+    /// The directive `ssl on`, with which older files give TLS to all ports of a server.
+    SslOn,
+    Routing(RoutingStep),
 }
 
 struct Parser<'a> {
@@ -37,6 +45,7 @@ struct Parser<'a> {
     blocks: Vec<OpenBlock>,
     /// The statements of the `http` block, once that is closed.
     http: Option<Vec<Statement>>,
+    stream_map_line: Option<u32>,
     statement_count: usize,
 }
 
@@ -44,6 +53,8 @@ struct OpenBlock {
     context: Context,
     line: u32,
     statements: Vec<Statement>,
+    /// The steps of a location, or of a condition.
+    routing: Routing,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -51,12 +62,16 @@ enum Context {
     File,
     Http,
     Server,
-    /// A block without names, such as `location`, `map` or `stream`.
+    /// A `location`, with the step that it is if it ends all its requests, and the one that it is otherwise.
+    Location(Option<RoutingStep>, Option<RoutingStep>),
+    /// An `if` or a `limit_except`.
+    Condition,
+    /// Any other block, such as `map` or `stream`.
     Other,
 }
 
 /// A word of a directive, with its line.
-type Word<'a> = (&'a [u8], u32);
+pub(super) type Word<'a> = (&'a [u8], u32);
 
 /// The maximum number of statements in a file, and of words in a directive.
 const MAX_WORDS: usize = 2 * MAX_NAMES;
@@ -64,18 +79,24 @@ const MAX_WORDS: usize = 2 * MAX_NAMES;
 impl NginxFile {
     /// Parses a file. If it has a mistake, the result has the statements before that.
     pub(crate) fn parse(text: &[u8]) -> (Self, Option<SyntaxError>) {
+        let (length, zeros) = length_before_zeros(text);
         let mut parser = Parser {
-            lexer: Lexer::new(text),
+            lexer: Lexer::new(&text[..length]),
             blocks: Vec::new(),
             http: None,
+            stream_map_line: None,
             statement_count: 0,
         };
         parser.push_block(Context::File, 1);
         let error = parser.read_all().err();
         while parser.close_block() {}
         let top_level = parser.blocks.pop().map(|file| file.statements);
-        let statements = parser.http.or(top_level).unwrap_or_default().into();
-        (Self { statements }, error)
+        let file = Self {
+            has_http: parser.http.is_some(),
+            statements: parser.http.or(top_level).unwrap_or_default().into(),
+            stream_map_line: parser.stream_map_line,
+        };
+        (file, zeros.or(error))
     }
 
     /// Estimates the memory of the statements.
@@ -85,11 +106,16 @@ impl NginxFile {
 }
 
 impl Statement {
+    /// Returns the cost of reading the statement, in the unit of an expansion's budget.
+    pub(super) fn cost(&self) -> usize {
+        self.memory().div_ceil(BYTES_PER_COST)
+    }
+
     fn memory(&self) -> usize {
         let of_content = match self {
             Self::Include { pattern: text, .. } | Self::ServerName { name: text, .. } => text.len(),
             Self::Server(statements) => statements.iter().map(Self::memory).sum(),
-            Self::Listen(_) => 0,
+            Self::Listen(_) | Self::SslOn | Self::Routing(_) => 0,
         };
         size_of::<Self>() + of_content
     }
@@ -128,10 +154,16 @@ impl Parser<'_> {
     }
 
     fn add_directive(&mut self, words: &[Word<'_>]) {
-        let has_names = |block: &&mut OpenBlock| block.context != Context::Other;
-        let Some(block) = self.blocks.last_mut().filter(has_names) else {
+        let Some(block) = self.blocks.last_mut() else {
             return;
         };
+        match block.context {
+            Context::File | Context::Http | Context::Server => {}
+            Context::Location(..) | Context::Condition => {
+                return block.routing.add_inner_directive(words);
+            }
+            Context::Other => return,
+        }
         let text = |word| String::from_utf8_lossy(word).into();
         let count_before = block.statements.len();
         match words {
@@ -146,10 +178,13 @@ impl Parser<'_> {
                 }
             }
             [(b"listen", _), (address, _), options @ ..] => {
-                let port = browser_port(&text(address), options);
-                block.statements.push(Statement::Listen(port));
+                let listener = parse_listen(&text(address), options);
+                block.statements.push(Statement::Listen(listener));
             }
-            _ => {}
+            [(b"ssl", _), (b"on", _)] => block.statements.push(Statement::SslOn),
+            _ => block
+                .statements
+                .extend(RoutingStep::of_directive(words).map(Statement::Routing)),
         }
         self.statement_count += block.statements.len() - count_before;
     }
@@ -160,11 +195,21 @@ impl Parser<'_> {
         }
         let name = words.first().map_or(&b""[..], |(name, _)| name);
         if name.ends_with(b"_by_lua_block") {
+            self.add_step(RoutingStep::Divert);
             return self.lexer.skip_lua();
+        }
+        if let [(b"map", _), (b"$ssl_preread_server_name", _), ..] = words {
+            self.stream_map_line.get_or_insert(line);
         }
         let context = match (self.blocks.last().map(|outer| outer.context), name) {
             (Some(Context::File), b"http") => Context::Http,
             (Some(Context::File | Context::Http), b"server") => Context::Server,
+            (Some(Context::Other), _) => Context::Other,
+            (_, b"location") => {
+                let (if_ending, otherwise) = RoutingStep::of_location(&words[1..]);
+                Context::Location(if_ending, otherwise)
+            }
+            (_, b"if" | b"limit_except") => Context::Condition,
             _ => Context::Other,
         };
         self.push_block(context, line);
@@ -176,7 +221,23 @@ impl Parser<'_> {
             context,
             line,
             statements: Vec::new(),
+            routing: Routing::default(),
         });
+    }
+
+    /// Adds a step to the innermost block.
+    fn add_step(&mut self, step: RoutingStep) {
+        let Some(block) = self.blocks.last_mut() else {
+            return;
+        };
+        match block.context {
+            Context::File | Context::Server => {
+                self.statement_count += 1;
+                block.statements.push(Statement::Routing(step));
+            }
+            Context::Location(..) | Context::Condition => block.routing.add(step),
+            Context::Http | Context::Other => {}
+        }
     }
 
     /// Closes the innermost block, and returns whether there was one.
@@ -191,22 +252,21 @@ impl Parser<'_> {
                 let server = Statement::Server(block.statements.into());
                 outer.statements.push(server);
             }
+            (Context::Location(if_ending, otherwise), _) => {
+                let step = if block.routing.ends_location() {
+                    if_ending
+                } else {
+                    otherwise
+                };
+                if let Some(step) = step {
+                    self.add_step(step);
+                }
+            }
+            (Context::Condition, _) if block.routing.may_divert() => {
+                self.add_step(RoutingStep::Divert);
+            }
             _ => {}
         }
         true
     }
-}
-
-/// Returns the port of a `listen` directive, if a link can lead a browser there.
-fn browser_port(address: &str, options: &[Word<'_>]) -> Option<SitePort> {
-    let has = |option: &[u8]| options.iter().any(|(word, _)| *word == option);
-    if address.starts_with("unix:") || has(b"quic") || has(b"proxy_protocol") {
-        return None;
-    }
-    let number = address.rsplit(':').next()?.parse().unwrap_or(HTTP.number);
-    Some(SitePort {
-        number,
-        // Older files have `ssl on` instead of the option.
-        is_https: has(b"ssl") || number == 443,
-    })
 }

@@ -1,3 +1,6 @@
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt as _;
+
 use super::*;
 use crate::fixture::ProxyFixture;
 use crate::site::HTTPS;
@@ -107,7 +110,7 @@ async fn a_site_has_its_line_and_its_best_port() {
         let search = ProxyFixture::new(&[("a.conf", &text)]).search().await;
         let site = &search.sites[0];
         assert_eq!(
-            (site.place.line, site.port),
+            (site.place.line, site.service.port),
             (Some(4), Some(port)),
             "{listen}"
         );
@@ -118,7 +121,7 @@ async fn a_site_has_its_line_and_its_best_port() {
 async fn a_site_that_only_another_proxy_can_reach_has_no_port() {
     let text = "server { listen 443 ssl proxy_protocol; server_name a.example.org; }";
     let search = ProxyFixture::new(&[("a.conf", text)]).search().await;
-    assert_eq!(search.sites[0].port, None);
+    assert_eq!(search.sites[0].service.port, None);
 }
 
 #[test]
@@ -144,6 +147,7 @@ fn a_mistake_is_reported_with_its_line() {
         ),
         ("a;\nb 'c;\n", SyntaxErrorKind::UnclosedQuote, 2),
         ("\ninit_by_lua_block { {", SyntaxErrorKind::UnclosedBlock, 2),
+        ("a;\n# b\0\0\0", SyntaxErrorKind::Zeros, 2),
         (&nested, SyntaxErrorKind::TooDeep, 33),
         (&long, SyntaxErrorKind::TooManyWords, 2),
     ] {
@@ -204,6 +208,58 @@ async fn loops_and_repeated_includes_end() {
     }
     let summary = fixture.summary().await;
     assert!(summary.starts_with("a TooComplex@"), "{summary}");
+}
+
+#[tokio::test]
+async fn a_long_name_in_a_doubling_include_is_read_only_a_few_hundred_times() {
+    let long = format!(
+        "server {{ server_name b.example.org {}; }}",
+        "a".repeat(100_000)
+    );
+    let fixture = ProxyFixture::new(&[("nginx.conf", "include 0;"), ("20", &long)]);
+    for level in 0..20 {
+        let include = format!("include {};", level + 1);
+        fixture.write(&level.to_string(), &include.repeat(2));
+    }
+    let count = fixture.search().await.sites.len();
+    assert!((1..1_000).contains(&count), "{count}");
+}
+
+#[tokio::test]
+async fn sites_that_cannot_be_read_are_listed() {
+    let site = "server { server_name a.example.org; }";
+    let stream =
+        format!("stream {{ map $ssl_preread_server_name $to {{ b.example.org b; }} }}\n{site}");
+    assert_eq!(summary_of(&stream).await, "a StreamMap@a.conf:1");
+
+    let main = format!("http {{ include /etc/nginx/conf.d/*.conf; {site} }}");
+    let fixture = ProxyFixture::new(&[("nginx.conf", &main), ("snippets/b.conf", site)]);
+    assert_eq!(fixture.summary().await, "a");
+    fixture.write("sites/b.conf", site);
+    assert_eq!(
+        fixture.summary().await,
+        "a Include(NoDirectory)@nginx.conf:1"
+    );
+
+    let fixture = ProxyFixture::new(&[("a.conf", site)]);
+    let latin1 = fixture.path("").join(OsStr::from_bytes(b"b\xfccher.conf"));
+    std::fs::write(latin1, site).unwrap();
+    assert_eq!(fixture.summary().await, "a Include(BadName)@*.conf");
+}
+
+#[tokio::test]
+async fn sites_beside_the_usual_entries_are_read() {
+    let first = "server { server_name a.example.org; }";
+    let second = "server { server_name b.example.org; }";
+    for files in [
+        [("nginx.conf", first), ("conf.d/b.conf", second)],
+        [
+            ("nginx/proxy_host/1.conf", first),
+            ("custom_nginx/http.conf", second),
+        ],
+    ] {
+        assert_eq!(ProxyFixture::new(&files).summary().await, "a b");
+    }
 }
 
 async fn summary_of(text: &str) -> String {

@@ -1,0 +1,79 @@
+//! Tests of what a server block of nginx does, and where it listens.
+
+use crate::fixture::ProxyFixture;
+
+#[tokio::test]
+async fn a_wildcard_whose_requests_all_end_gives_no_name() {
+    for body in [
+        "return 301 https://$host$request_uri;",
+        "return 444; location / { proxy_pass http://app; }",
+        "rewrite ^(.*)$ https://$host$1 permanent;",
+        "ssl_reject_handshake on;",
+        "deny all;",
+        "if ($host = a.example.org) { return 301 https://$host; } return 404;",
+        "location / { return 404; }",
+        "location / { deny all; }",
+        "location /.well-known/acme-challenge/ { root /www; } location / { return 301 https://$host; }",
+        "location = /50x.html { root /www; } location /e/ { internal; } location / { return 404; }",
+        "include redirect.inc;",
+    ] {
+        assert_eq!(summary_of(body).await, "a", "{body}");
+    }
+}
+
+#[tokio::test]
+async fn a_wildcard_that_may_serve_a_request_gives_its_name() {
+    for body in [
+        "root /www;",
+        "location / { proxy_pass http://app; }",
+        "location / { return 404; } location /app/ { proxy_pass http://app; }",
+        "location / { return 404; location /app/ { proxy_pass http://app; } }",
+        "location /old { return 301 /new; }",
+        "if ($scheme = http) { return 301 https://$host; }",
+        "rewrite ^/old /new permanent;",
+        "allow 192.168.0.0/16; deny all;",
+        "location / { include lan.inc; deny all; proxy_pass http://app; }",
+        "if ($lan) { break; } return 403;",
+        "error_page 418 = @app; return 418; location @app { proxy_pass http://app; }",
+        "location / { content_by_lua_block { ngx.say(1) } }",
+    ] {
+        assert_eq!(summary_of(body).await, "* a", "{body}");
+    }
+}
+
+#[tokio::test]
+async fn a_server_listens_where_its_directives_say() {
+    for (body, expected) in [
+        ("", "0.0.0.0:80"),
+        ("listen 8080; listen [::]:8080;", "0.0.0.0:8080 [::]:8080"),
+        (
+            "listen 192.0.2.1:443 ssl; listen 192.0.2.1;",
+            "192.0.2.1:80 192.0.2.1:443s",
+        ),
+        ("listen [fd00::1];", "[fd00::1]:80"),
+        ("listen [::]:80 ipv6only=off;", "0.0.0.0:80"),
+        ("listen localhost:8443; ssl on;", "127.0.0.1:8443s"),
+        ("listen ${PORT};", "unknown"),
+        (
+            "listen unix:/run/a.sock; listen 81 proxy_protocol;",
+            "unknown",
+        ),
+        (
+            "listen 8080; include /elsewhere/tls.conf;",
+            "0.0.0.0:8080 unknown",
+        ),
+    ] {
+        let text = format!("server {{ server_name a.example.org; {body} }}");
+        let fixture = ProxyFixture::new(&[("a.conf", &text)]);
+        assert_eq!(fixture.listeners().await, expected, "{body}");
+    }
+}
+
+async fn summary_of(body: &str) -> String {
+    let text = format!("server {{ server_name a.example.org *.example.org; {body} }}");
+    let files = [
+        ("a.conf", &*text),
+        ("redirect.inc", "return 301 https://$host;"),
+    ];
+    ProxyFixture::new(&files).summary().await
+}
