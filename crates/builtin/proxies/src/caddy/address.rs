@@ -1,17 +1,22 @@
 //! Reads the host and the port in the address of a site.
 
+use portolan_sites::Listener;
 use portolan_table::SitePort;
 
+use super::options::GlobalOptions;
 use super::syntax::replace_placeholders;
 use crate::environment::EnvVariables;
 use crate::findings::{Findings, OmissionCause};
-use crate::site::{HTTP, HTTPS, Place};
+use crate::site::{HTTP, HTTPS, Place, SiteService};
 
 /// The parts of an address such as `https://wiki.example.org:8443/docs`.
 pub(super) struct SiteAddress {
     /// The host, which is empty in a site for all hosts.
     pub(super) host: String,
     pub(super) port: Option<SitePort>,
+    /// Whether the port is written, and does not just follow from the scheme.
+    has_number: bool,
+    has_scheme: bool,
 }
 
 impl SiteAddress {
@@ -38,15 +43,44 @@ impl SiteAddress {
         Self {
             host: host.to_owned(),
             port,
+            has_number: number.is_some(),
+            has_scheme: !scheme.is_empty(),
         }
     }
 
-    /// Adds the site, or the reason why its name is not known.
-    pub(super) fn add_to(&self, findings: &mut Findings<'_>, place: Place) {
-        match unknown_part(&self.host) {
-            Some(cause) => findings.omit(cause, place),
-            None => findings.add_host(&self.host, place, self.port),
+    /// Returns the socket of the address, without regard to `bind`. `has_tls` says whether the site has that directive.
+    pub(super) fn listener(&self, options: &GlobalOptions<'_>, has_tls: bool) -> Listener {
+        let Some(SitePort { number, is_https }) = self.port else {
+            return Listener::UNKNOWN;
+        };
+        if !self.has_number {
+            return match (is_https, options.http_port) {
+                (true, _) => Listener {
+                    port: options.https_port,
+                    ..Listener::at_port(number, true)
+                },
+                (false, Some(port)) if port == number => Listener::at_port(number, false),
+                // Caddy expects that something forwards port 80 to its own.
+                (false, _) => Listener::UNKNOWN,
+            };
         }
+        // Without a host, there is nothing to get a certificate for.
+        let is_bare_port = self.host.is_empty() && !self.has_scheme && !has_tls;
+        let is_https = is_https && (!is_bare_port || Some(number) == options.https_port);
+        Listener::at_port(number, is_https)
+    }
+}
+
+/// Adds the site of a host, or the reason why its name is not known.
+pub(super) fn add_host(
+    findings: &mut Findings<'_>,
+    host: &str,
+    place: Place,
+    service: &SiteService,
+) {
+    match unknown_part(host) {
+        Some(cause) => findings.omit(cause, place),
+        None => findings.add_host(host, place, service),
     }
 }
 
