@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fs;
+use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use tempfile::TempDir;
@@ -80,6 +81,24 @@ impl ProxyFixture {
         all.join(" ")
     }
 
+    /// Returns the listeners of the first site, as in `0.0.0.0:80 [::]:443s`. An `s` stands for TLS.
+    pub(crate) async fn listeners(&self) -> String {
+        let search = self.search().await;
+        let texts: Vec<_> = search.sites[0]
+            .service
+            .listeners
+            .iter()
+            .map(|listener| match listener.port {
+                Some(port) => {
+                    let tls = if listener.is_https { "s" } else { "" };
+                    format!("{}{tls}", SocketAddr::new(listener.address, port))
+                }
+                None => "unknown".to_owned(),
+            })
+            .collect();
+        texts.join(" ")
+    }
+
     /// Removes the configured path from a text.
     pub(crate) fn shorten(&self, text: &str) -> String {
         text.replace(self.path("").to_str().unwrap(), "")
@@ -99,10 +118,11 @@ impl ProxyFixture {
     }
 }
 
-/// Returns the distinct names of sites in order, without the domain `example.org`.
+/// Returns the distinct names of sites in order, without the domain `example.org` and without idle wildcards.
 pub(crate) fn names(sites: &[Site]) -> Vec<String> {
     let names: BTreeSet<_> = sites
         .iter()
+        .filter(|site| !site.is_idle_wildcard())
         .map(|site| site.name.to_string())
         .map(|name| {
             name.trim_end_matches('.')

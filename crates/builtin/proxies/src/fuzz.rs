@@ -41,7 +41,7 @@ fn names(proxy: Proxy, input: &[u8]) -> BTreeSet<Name> {
     let mut tree = tree_of(proxy, input);
     loop {
         let mut search = tree.search();
-        if tree.set_includes(std::mem::take(&mut search.patterns)) {
+        if tree.set_includes(std::mem::take(&mut search.patterns), true) {
             list_includes(&mut tree);
             continue;
         }
@@ -70,16 +70,18 @@ fn tree_of(proxy: Proxy, input: &[u8]) -> ConfigTree {
         entries: vec!["main".to_owned()],
         evidence: Evidence::Name,
         is_single_file: false,
+        has_unread_sites: false,
+        mounts: None,
     };
     ConfigTree {
         roots: vec![ConfigRoot {
             layout: Some(layout),
+            variables: variables.into(),
+            domains: Name::from_host("example.org").into_iter().collect(),
             ..ConfigRoot::default()
         }],
         files,
-        serves_localhost: false,
-        variables: variables.into(),
-        domains: Name::from_host("example.org").into_iter().collect(),
+        serves_every_rule: false,
     }
 }
 

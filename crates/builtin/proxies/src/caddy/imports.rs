@@ -1,12 +1,14 @@
 //! Expands the imports of a Caddyfile: snippets and files, with their arguments and blocks.
 
-use std::collections::HashMap;
-use std::path::{Path, PathBuf};
+use std::collections::{HashMap, HashSet};
+use std::path::PathBuf;
 use std::rc::Rc;
+use std::sync::Arc;
 
 use super::address::unknown_part;
-use super::syntax::{Line, Word, replace_placeholders};
+use super::syntax::{CaddyFile, Line, WORD_BYTES, Word, replace_placeholders};
 use crate::MAX_DEPTH;
+use crate::expansion::{BYTES_PER_COST, ExpansionBudget, FILE_COST};
 use crate::findings::{Findings, OmissionCause};
 use crate::includes::IncludeFault;
 use crate::layout::Layout;
@@ -17,13 +19,15 @@ use crate::tree::{ConfigFile, ConfigTree};
 pub(super) struct ImportExpander<'w, 't> {
     tree: &'t ConfigTree,
     findings: &'w mut Findings<'t>,
+    budget: &'w ExpansionBudget,
     snippets: HashMap<String, Rc<[Line<'t>]>>,
+    /// The files that have been read at least once.
+    read_files: HashSet<&'t Arc<str>>,
     /// The number of blocks and imports around the current line.
     expansion_depth: usize,
     /// The number of blocks around it.
     block_depth: usize,
-    /// The cost of the walk so far, and that of the current site. A short word costs 1.
-    total_cost: usize,
+    /// The cost of the current site, whose lines are in the memory. A short word costs 1.
     site_cost: usize,
 }
 
@@ -36,6 +40,8 @@ struct Import<'i, 't> {
     /// The lines for `{block}`, which belong to `outer`.
     block: &'i [Line<'t>],
     outer: Option<&'i Self>,
+    /// Whether it is a snippet, or a file that has been read before.
+    is_repeated: bool,
 }
 
 /// The receiver of expanded lines.
@@ -44,25 +50,26 @@ type Output<'o, 't> = &'o mut dyn FnMut(Line<'t>);
 /// The maximum number of blocks and imports around a line.
 const MAX_EXPANSION_DEPTH: usize = 2 * MAX_DEPTH;
 
-/// The limit on the time of a walk. Snippets that import each other repeatedly could otherwise take
-/// exponential time.
-const MAX_TOTAL_COST: usize = 10_000_000;
-
 /// The limit on the memory for one site.
 const MAX_SITE_COST: usize = 300_000;
 
-/// The number of bytes of a word or a file that cost as much as a short word.
-const BYTES_PER_COST: usize = 32;
+/// The memory that the lines of a site take for each unit of their cost. A word and its line cost one each.
+const EXPANDED_BYTES: usize = WORD_BYTES / 2;
 
 impl<'w, 't> ImportExpander<'w, 't> {
-    pub(super) fn new(tree: &'t ConfigTree, findings: &'w mut Findings<'t>) -> Self {
+    pub(super) fn new(
+        tree: &'t ConfigTree,
+        findings: &'w mut Findings<'t>,
+        budget: &'w ExpansionBudget,
+    ) -> Self {
         Self {
             tree,
             findings,
+            budget,
             snippets: HashMap::new(),
+            read_files: HashSet::new(),
             expansion_depth: 0,
             block_depth: 0,
-            total_cost: 0,
             site_cost: 0,
         }
     }
@@ -78,10 +85,10 @@ impl<'w, 't> ImportExpander<'w, 't> {
     fn expand(&mut self, lines: &[Line<'t>], import: &Import<'_, 't>, output: Output<'_, 't>) {
         self.expansion_depth += 1;
         for line in lines {
-            self.charge(1);
-            if self.expansion_depth > MAX_EXPANSION_DEPTH || self.is_exhausted() {
+            self.charge(1, import);
+            if let Some(cause) = self.exhaustion(import) {
                 if let Some(word) = line.words.first() {
-                    self.findings.omit(OmissionCause::TooComplex, word.place());
+                    self.findings.omit(cause, word.place());
                 }
                 output(Line::GAP);
                 break;
@@ -100,12 +107,18 @@ impl<'w, 't> ImportExpander<'w, 't> {
             if self.block_depth == 0
                 && let Some(name) = word.between("(", ")")
             {
-                self.charge(cost_of(inner));
+                let cost = cost_of(inner);
+                self.budget.spend(cost, import.is_repeated);
+                self.budget.hold(cost * WORD_BYTES);
                 self.snippets.insert(name.to_owned(), inner.into());
                 return;
             }
             if let Some(lines) = self.block_for(word, import) {
-                let outer = import.outer.copied().unwrap_or_default();
+                // A snippet can use its block any number of times.
+                let outer = Import {
+                    is_repeated: true,
+                    ..import.outer.copied().unwrap_or_default()
+                };
                 return self.expand(lines, &outer, output);
             }
         }
@@ -119,6 +132,7 @@ impl<'w, 't> ImportExpander<'w, 't> {
                 arguments,
                 block: inner,
                 outer: Some(import),
+                is_repeated: true,
             };
             return self.import(target, next, output);
         }
@@ -133,10 +147,11 @@ impl<'w, 't> ImportExpander<'w, 't> {
         let line = Line { words, block };
         // The receiver keeps only the names of a site.
         if self.block_depth == 0 && line.starts_site() {
-            self.site_cost = 0;
+            self.budget
+                .release(std::mem::take(&mut self.site_cost) * EXPANDED_BYTES);
         }
         // A line whose placeholders stand for nothing is no gap.
-        if !line.is_gap() || self.is_exhausted() {
+        if !line.is_gap() || self.exhaustion(import).is_some() {
             output(line);
         }
     }
@@ -150,7 +165,7 @@ impl<'w, 't> ImportExpander<'w, 't> {
             self.findings.omit(cause, place);
             output(Line::GAP);
         } else {
-            let pattern = Path::new(&**target.file).with_file_name(&*target.text);
+            let pattern = self.findings.root().beside(target.file, &target.text);
             self.import_files(pattern, &place, import, output);
         }
     }
@@ -162,6 +177,8 @@ impl<'w, 't> ImportExpander<'w, 't> {
         import: Import<'_, 't>,
         output: Output<'_, 't>,
     ) {
+        let is_repeated = import.outer.is_some_and(|outer| outer.is_repeated);
+        self.budget.spend(FILE_COST, is_repeated);
         let listing = self.findings.include(pattern);
         // A missing main file is reported as a path without sites.
         let is_main_file = import.outer.is_none();
@@ -175,23 +192,58 @@ impl<'w, 't> ImportExpander<'w, 't> {
             output(Line::GAP);
         }
         for path in &listing.files {
-            if self.is_exhausted() {
-                self.findings.omit(OmissionCause::TooComplex, place.clone());
+            let import = Import {
+                name: path,
+                is_repeated: self.read_files.contains(path),
+                ..import
+            };
+            self.budget.spend(1, import.is_repeated);
+            if let Some(cause) = self.exhaustion(&import) {
+                self.findings.omit(cause, place.clone());
                 return output(Line::GAP);
             }
-            self.total_cost += 1;
-            // An empty file may be about to be written.
-            if let Some(ConfigFile::Caddy(file)) = self.tree.files.get(path)
-                && file.size() > 0
-            {
-                self.total_cost += file.size() / BYTES_PER_COST;
-                let import = Import {
-                    name: path,
-                    ..import
-                };
-                self.enter(&file.lines(path), place, &import, output);
-            } else {
+            match self.tree.files.get(path) {
+                // An empty file may be about to be written.
+                Some(ConfigFile::Caddy(file)) if file.size() > 0 => {
+                    self.import_file(path, file, place, &import, output);
+                }
+                _ => output(Line::GAP),
+            }
+        }
+    }
+
+    fn import_file(
+        &mut self,
+        path: &'t Arc<str>,
+        file: &'t CaddyFile,
+        place: &Place,
+        import: &Import<'_, 't>,
+        output: Output<'_, 't>,
+    ) {
+        if self.read_files.insert(path) {
+            self.budget.earn(file.cost());
+            self.add_defaults(path, file);
+        }
+        self.budget.spend(file.cost(), import.is_repeated);
+        self.budget.hold(file.lines_memory());
+        match self.exhaustion(import) {
+            Some(cause) => {
+                self.findings.omit(cause, place.clone());
                 output(Line::GAP);
+            }
+            None => self.enter(&file.lines(path), place, import, output),
+        }
+        self.budget.release(file.lines_memory());
+    }
+
+    /// Asks for the variables whose defaults a file uses, and reports those that may hide a name.
+    fn add_defaults(&mut self, path: &Arc<str>, file: &CaddyFile) {
+        let has_container = self.findings.root().container.is_some();
+        for default in &file.defaults {
+            self.findings.want_variable(&default.variable);
+            if default.is_localhost && !has_container {
+                let cause = OmissionCause::LocalDefault(default.variable.to_string());
+                self.findings.omit(cause, Place::new(path, default.line));
             }
         }
     }
@@ -227,7 +279,7 @@ impl<'w, 't> ImportExpander<'w, 't> {
 
     /// Returns the line of an import's block that starts with `key`.
     fn keyed_line<'i>(&mut self, key: &str, import: &Import<'i, 't>) -> Option<&'i Line<'t>> {
-        self.total_cost += import.block.len();
+        self.budget.spend(import.block.len(), import.is_repeated);
         import.block.iter().find(|line| line.first_word() == key)
     }
 
@@ -235,8 +287,8 @@ impl<'w, 't> ImportExpander<'w, 't> {
     fn with_arguments(&mut self, words: &[Word<'t>], import: &Import<'_, 't>) -> Vec<Word<'t>> {
         let mut result = Vec::new();
         for word in words {
-            if self.is_exhausted() {
-                self.findings.omit(OmissionCause::TooComplex, word.place());
+            if let Some(cause) = self.exhaustion(import) {
+                self.findings.omit(cause, word.place());
                 return Vec::new();
             }
             let count_before = result.len();
@@ -248,18 +300,25 @@ impl<'w, 't> ImportExpander<'w, 't> {
             } else {
                 result.push(with_single_arguments(word, import.arguments));
             }
-            self.charge(result.iter().skip(count_before).map(word_cost).sum());
+            let cost = result.iter().skip(count_before).map(word_cost).sum();
+            self.charge(cost, import);
         }
         result
     }
 
-    fn charge(&mut self, cost: usize) {
-        self.total_cost += cost;
+    /// Counts a part of the current site.
+    fn charge(&mut self, cost: usize, import: &Import<'_, 't>) {
+        self.budget.spend(cost, import.is_repeated);
+        self.budget.hold(cost * EXPANDED_BYTES);
         self.site_cost += cost;
     }
 
-    fn is_exhausted(&self) -> bool {
-        self.total_cost > MAX_TOTAL_COST || self.site_cost > MAX_SITE_COST
+    /// Returns the reason why no more lines of an import may be expanded, if there is one.
+    fn exhaustion(&self, import: &Import<'_, 't>) -> Option<OmissionCause> {
+        if self.expansion_depth > MAX_EXPANSION_DEPTH || self.site_cost > MAX_SITE_COST {
+            return Some(OmissionCause::TooComplex);
+        }
+        self.budget.exhaustion(import.is_repeated)
     }
 }
 

@@ -7,15 +7,29 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use super::lexer::{Lexer, Token};
-use crate::MAX_DEPTH;
 use crate::environment::EnvVariables;
+use crate::expansion::BYTES_PER_COST;
 use crate::site::Place;
-use crate::syntax_error::{SyntaxError, SyntaxErrorKind};
+use crate::syntax_error::{SyntaxError, SyntaxErrorKind, length_before_zeros};
+use crate::{MAX_DEPTH, MAX_VARIABLES};
 
 /// A Caddyfile or a file that it imports, with the known variables filled in.
 #[derive(Clone, Debug)]
 pub(crate) struct CaddyFile {
     text: Box<str>,
+    /// The number of its words and braces.
+    word_count: usize,
+    /// The variables whose defaults it uses in lines that can give names.
+    pub(super) defaults: Box<[UsedDefault]>,
+}
+
+/// The default of a variable without a known value.
+#[derive(Clone, Debug)]
+pub(super) struct UsedDefault {
+    pub(super) variable: Box<str>,
+    pub(super) line: u32,
+    /// Whether it is `localhost` or below it, and so gives no name.
+    pub(super) is_localhost: bool,
 }
 
 /// The words of one line, with the block that they open. One without either is a [gap](Line::GAP).
@@ -40,6 +54,7 @@ struct Parser<'t> {
     lines: Vec<Line<'t>>,
     words: Vec<Word<'t>>,
     outer: Vec<OpenBlock<'t>>,
+    word_count: usize,
 }
 
 struct OpenBlock<'t> {
@@ -54,18 +69,43 @@ const MAX_WORDS: usize = 400_000;
 /// The maximum number of bytes by which placeholders can lengthen a text. Further ones stay unknown.
 const MAX_GROWTH: usize = 1 << 20;
 
+/// The directives and options whose arguments can be names or the addresses of sites.
+const NAMING_DIRECTIVES: [&str; 4] = ["import", "host", "bind", "default_bind"];
+
+/// The most memory that a word takes in its line, which is when it has the line to itself.
+pub(super) const WORD_BYTES: usize = size_of::<Word<'_>>() + 2 * size_of::<Line<'_>>();
+
 impl CaddyFile {
     /// Fills in the variables of a file, and checks it. If it has a mistake, the lines before that are used.
     pub(crate) fn parse(text: &[u8], variables: &EnvVariables) -> (Self, Option<SyntaxError>) {
         let text = String::from_utf8_lossy(text);
+        let defaults = used_defaults(&text, variables).into();
         // Caddy leaves out a variable that is not set, but we cannot tell whether it is.
         let text = replace_placeholders(&text, "{$", |reference| match reference.split_once(':') {
             Some((name, default)) => Some(variables.get(name).map_or(default, String::as_str)),
             None => variables.get(reference).map(String::as_str),
         });
-        let error = Parser::default().read(&text, &Arc::default()).err();
-        let text = text.into();
-        (Self { text }, error)
+        let path = Arc::default();
+        let mut parser = Parser::default();
+        let error = parser.read(&text, &path).err();
+        let word_count = parser.word_count;
+        drop(parser);
+        let file = Self {
+            text: text.into(),
+            word_count,
+            defaults,
+        };
+        (file, error)
+    }
+
+    /// Returns the cost of reading the file, in the unit of an expansion's budget.
+    pub(super) fn cost(&self) -> usize {
+        self.word_count + self.text.len() / BYTES_PER_COST
+    }
+
+    /// Estimates the memory of the file's [`lines`](Self::lines).
+    pub(super) fn lines_memory(&self) -> usize {
+        self.word_count * WORD_BYTES
     }
 
     /// Returns the size of the file in bytes.
@@ -127,11 +167,20 @@ impl Word<'_> {
 
 impl<'t> Parser<'t> {
     fn read(&mut self, text: &'t str, file: &'t Arc<str>) -> Result<(), SyntaxError> {
-        let mut lexer = Lexer::new(text);
-        let mut count = 0;
+        let (length, zeros) = length_before_zeros(text.as_bytes());
+        let result = self.read_tokens(Lexer::new(&text[..length]), file);
+        if let Some(zeros) = zeros {
+            return Err(zeros);
+        }
+        result?;
+        self.end_line();
+        Ok(())
+    }
+
+    fn read_tokens(&mut self, mut lexer: Lexer<'t>, file: &'t Arc<str>) -> Result<(), SyntaxError> {
         while let Some((token, line)) = lexer.next_token()? {
-            count += usize::from(token != Token::EndOfLine);
-            if count > MAX_WORDS {
+            self.word_count += usize::from(token != Token::EndOfLine);
+            if self.word_count > MAX_WORDS {
                 return Err(SyntaxErrorKind::TooManyWords.at(line));
             }
             match token {
@@ -154,7 +203,6 @@ impl<'t> Parser<'t> {
         if let Some(block) = self.outer.last() {
             return Err(SyntaxErrorKind::UnclosedBlock.at(block.line));
         }
-        self.end_line();
         Ok(())
     }
 
@@ -207,6 +255,40 @@ impl<'t> Parser<'t> {
     fn take_words(&mut self) -> Vec<Word<'t>> {
         self.words.drain(..).collect()
     }
+}
+
+/// Returns the variables without a value that have a default in a line which can give a name. The search cannot
+/// find them, because their defaults are filled in before it.
+fn used_defaults(text: &str, variables: &EnvVariables) -> Vec<UsedDefault> {
+    let mut defaults = Vec::new();
+    for (line, number) in text.lines().zip(1..) {
+        if !line.contains("{$") || !may_give_name(line) {
+            continue;
+        }
+        for piece in line.split("{$").skip(1) {
+            let reference = piece.split('}').next().unwrap_or_default();
+            if let Some((variable, default)) = reference.split_once(':')
+                && !variables.contains_key(variable)
+                && defaults.len() < MAX_VARIABLES
+            {
+                defaults.push(UsedDefault {
+                    variable: variable.into(),
+                    line: number,
+                    is_localhost: default.ends_with("localhost"),
+                });
+            }
+        }
+    }
+    defaults
+}
+
+/// Returns whether a line has the addresses of a site, a matcher, or one of the [`NAMING_DIRECTIVES`].
+fn may_give_name(line: &str) -> bool {
+    let first = line.split_whitespace().next().unwrap_or_default();
+    let is_directive = first
+        .chars()
+        .all(|character| character.is_ascii_alphanumeric() || character == '_');
+    !first.starts_with('#') && (!is_directive || NAMING_DIRECTIVES.contains(&first))
 }
 
 /// Replaces each placeholder that begins with `start` and ends with `}`, if `value` knows the text in between.

@@ -23,7 +23,7 @@ async fn an_address_gives_its_host_and_port() {
         let found: Vec<_> = search
             .sites
             .iter()
-            .map(|site| (site.name.to_string(), site.port))
+            .map(|site| (site.name.to_string(), site.service.port))
             .collect();
         let port = SitePort { number, is_https };
         assert_eq!(
@@ -35,14 +35,16 @@ async fn an_address_gives_its_host_and_port() {
 }
 
 #[tokio::test]
-async fn a_wildcard_site_with_used_host_matchers_gives_only_those() {
+async fn the_host_matchers_that_a_site_uses_give_names() {
     for (body, expected) in [
-        ("respond ok", "*"),
         ("@a host a.example.org b.example.org\nrespond @a ok", "a b"),
         ("respond @a ok\n@a {\npath /\nhost a.example.org\n}", "a"),
-        ("@a host a.example.org", "*"),
-        ("@a not host a.example.org\nabort @a", "*"),
-        ("@a {\nnot {\nhost a.example.org\n}\n}\nabort @a", "*"),
+        ("@a host a.example.org\nfile_server", "*"),
+        ("@a not host a.example.org\nabort @a\nfile_server", "a"),
+        (
+            "@a {\nnot {\nhost a.example.org\n}\n}\nabort @a\nfile_server",
+            "a",
+        ),
         (
             "@a host a.example.org\nroute {\n@a host b.example.org\nabort @a\n}",
             "b",
@@ -51,7 +53,7 @@ async fn a_wildcard_site_with_used_host_matchers_gives_only_those() {
             "@a host {$NAME}\nabort @a",
             "Variable(\"NAME\")@Caddyfile:2",
         ),
-        ("@a `host('a.example.org')`\nabort @a", "*"),
+        ("@a `host('a.example.org')`\nfile_server @a", "*"),
         (
             "@a host a.example.org\nabort @a\n@b header Host b*\nabort @b",
             "a Expression@Caddyfile:4",
@@ -236,6 +238,53 @@ async fn snippets_that_grow_exponentially_end() {
     }
 }
 
+#[tokio::test]
+async fn sites_that_double_with_each_snippet_end_and_leave_the_others() {
+    let mut text = "(s0) {\nb.example.org {\n}\n}\n".to_owned();
+    for level in 1..=22 {
+        let import = format!("import s{}\n", level - 1);
+        text.push_str(&format!("(s{level}) {{\n{import}{import}}}\n"));
+    }
+    text.push_str("a.example.org {\n}\nimport s22\nc.example.org {\n}\n");
+    let fixture = fixture(&text);
+    let summary = fixture.summary().await;
+    assert!(summary.starts_with("a b c TooComplex@"), "{summary}");
+    assert!(fixture.search().await.sites.len() < 50_000);
+}
+
+#[tokio::test]
+async fn files_that_all_import_each_other_end_and_give_their_sites() {
+    let fixture = fixture("import *.caddy\n");
+    for name in 'a'..='j' {
+        let text = format!("import *.caddy\n{name}.example.org {{\n}}\n");
+        fixture.write(&format!("{name}.caddy"), &text);
+    }
+    let summary = fixture.summary().await;
+    assert!(summary.starts_with("a b c d e f g h i j "), "{summary}");
+    assert!(summary.contains("TooComplex@"), "{summary}");
+}
+
+#[tokio::test]
+async fn thousands_of_short_lines_can_import_a_long_snippet() {
+    let options = "header X-Name value\n".repeat(100);
+    let imports: Vec<_> = (0..2_000)
+        .map(|number| format!("import site n{number}"))
+        .collect();
+    let imports = imports.join("\n");
+    let text = format!("(site) {{\n{{args[0]}}.example.org {{\n{options}}}\n}}\n{imports}\n");
+    let search = fixture(&text).search().await;
+    assert_eq!((search.name_count, search.omissions.len()), (2_000, 0));
+}
+
+#[tokio::test]
+async fn a_name_that_is_localhost_only_by_default_is_listed() {
+    let text = "a.{$DOMAIN:localhost} {\nreverse_proxy {$BACKEND:localhost}\n}\n";
+    assert_eq!(
+        fixture(text).summary().await,
+        "LocalDefault(\"DOMAIN\")@Caddyfile:1"
+    );
+}
+
 #[test]
 fn a_mistake_is_reported_with_its_line() {
     let nested = "a {\n".repeat(33);
@@ -245,6 +294,8 @@ fn a_mistake_is_reported_with_its_line() {
         ("a.example.org{\n}", SyntaxErrorKind::ExtraBrace, 2),
         ("a {\nb \"c\n}", SyntaxErrorKind::UnclosedQuote, 2),
         ("a {\nb <<END\n}", SyntaxErrorKind::UnclosedQuote, 2),
+        ("a {\n}\n# b\0\0\0", SyntaxErrorKind::Zeros, 3),
+        ("\0\0\0\0", SyntaxErrorKind::Zeros, 1),
         (&nested, SyntaxErrorKind::TooDeep, 33),
         (&long, SyntaxErrorKind::TooManyWords, 2),
     ] {
