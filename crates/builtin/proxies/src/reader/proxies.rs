@@ -1,0 +1,165 @@
+//! Connects the configured paths of a reader with the containers of their proxies.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use portolan_proto::Name;
+use portolan_runtime::clock;
+use portolan_sites::{DirectoryChanges, PathRegistration, ProxyDirectory};
+
+use crate::container::{ProxyFacts, ProxyTracker};
+use crate::environment::EnvVariables;
+use crate::findings::OmissionCause;
+use crate::listing::DetectedRoot;
+use crate::tree::{ConfigRoot, SiteSearch};
+
+/// The proxies of the configured paths.
+#[derive(Debug)]
+pub(super) struct RootProxies {
+    /// One for each path, in their order.
+    trackers: Vec<ProxyTracker>,
+    /// The connection to the engines, unless the directive does not ask them.
+    engines: Option<Engines>,
+}
+
+#[derive(Debug)]
+struct Engines {
+    directory: ProxyDirectory,
+    changes: DirectoryChanges,
+    _paths: PathRegistration,
+}
+
+/// The time for which a first start waits for the engines, so that it serves no name that it has to take back.
+const FIRST_ANSWER_WAIT: Duration = Duration::from_secs(2);
+
+impl RootProxies {
+    pub(super) fn new(directory: Option<ProxyDirectory>, roots: &[ConfigRoot]) -> Self {
+        let paths: Vec<_> = roots
+            .iter()
+            .map(|root| root.absolute_path.clone())
+            .collect();
+        Self {
+            trackers: paths.iter().cloned().map(ProxyTracker::new).collect(),
+            engines: directory.map(|directory| Engines {
+                changes: directory.state_changes(),
+                _paths: directory.register_paths(paths),
+                directory,
+            }),
+        }
+    }
+
+    /// Iterates over the facts of the paths, in their order.
+    pub(super) fn facts(&self) -> impl Iterator<Item = &ProxyFacts> {
+        self.trackers.iter().map(ProxyTracker::facts)
+    }
+
+    /// Takes the facts that each path had before the start.
+    pub(super) fn restore(&mut self, stored: &[ProxyFacts]) {
+        for (tracker, facts) in self.trackers.iter_mut().zip(stored) {
+            if *facts != ProxyFacts::default() {
+                tracker.restore(facts.clone(), clock::now());
+            }
+        }
+    }
+
+    /// Waits briefly while an engine is about to describe a proxy of which nothing is known.
+    pub(super) async fn wait_for_engines(&mut self) {
+        let Some(engines) = &mut self.engines else {
+            return;
+        };
+        let answered = async {
+            loop {
+                let state = engines.directory.state();
+                if !self.trackers.iter().any(|tracker| tracker.awaits(&state)) {
+                    return;
+                }
+                engines.changes.changed().await;
+            }
+        };
+        drop(tokio::time::timeout(FIRST_ANSWER_WAIT, answered).await);
+    }
+
+    /// Waits until the containers may have changed. Cancel safe.
+    pub(super) async fn wait_for_change(&mut self) {
+        match &mut self.engines {
+            Some(engines) => engines.changes.changed().await,
+            None => std::future::pending().await,
+        }
+    }
+
+    /// Updates the facts to the running containers. Returns whether the network of a proxy has changed.
+    pub(super) fn follow(&mut self, detected: &[DetectedRoot]) -> bool {
+        let Some(engines) = &self.engines else {
+            return false;
+        };
+        let state = engines.directory.state();
+        let mut has_changed = false;
+        for (tracker, detected) in self.trackers.iter_mut().zip(detected) {
+            if let Ok(Some(layout)) = &detected.layout {
+                let network = tracker.facts().network.clone();
+                tracker.follow(&state, layout, clock::now());
+                has_changed |= network != tracker.facts().network;
+            }
+        }
+        has_changed
+    }
+
+    /// Notes the variables that the names of one root need.
+    pub(super) fn want_variables(&mut self, root_index: usize, names: &BTreeSet<String>) {
+        if let Some(tracker) = self.trackers.get_mut(root_index) {
+            tracker.want(names.iter().map(String::as_str));
+        }
+    }
+
+    /// Notes the variables that a search has missed.
+    pub(super) fn want_variables_of(&mut self, search: &SiteSearch, roots: &[ConfigRoot]) {
+        for (index, names) in search.wanted_variables.iter().enumerate() {
+            self.want_variables(index, names);
+        }
+        for (tracker, root) in self.trackers.iter_mut().zip(roots) {
+            let lacks_domain = search.omissions.iter().any(|omission| {
+                omission.cause == OmissionCause::NoDomain && root.contains(&omission.place.file)
+            });
+            if lacks_domain {
+                tracker.want_domain();
+            }
+        }
+    }
+
+    /// Asks the containers for the variables that they have not been asked for. Returns whether any has changed.
+    pub(super) async fn ask_for_variables(&mut self) -> bool {
+        let Some(engines) = &self.engines else {
+            return false;
+        };
+        let mut has_changed = false;
+        for tracker in &mut self.trackers {
+            has_changed |= tracker.ask(&engines.directory, clock::now()).await;
+        }
+        has_changed
+    }
+
+    /// Gives each root its container, its variables and its domains. The directive's own ones win.
+    pub(super) fn apply(
+        &self,
+        roots: &mut [ConfigRoot],
+        own_variables: &Arc<EnvVariables>,
+        own_domains: &[Name],
+    ) {
+        for (root, facts) in roots.iter_mut().zip(self.facts()) {
+            root.container.clone_from(&facts.container);
+            root.variables = Arc::clone(own_variables);
+            for (name, value) in &facts.variables {
+                Arc::make_mut(&mut root.variables)
+                    .entry(name.clone())
+                    .or_insert_with(|| value.clone());
+            }
+            if own_domains.is_empty() {
+                root.domains = facts.swag_domains();
+                root.extra_hosts = facts.swag_extra_hosts();
+            } else {
+                root.domains = own_domains.to_vec();
+            }
+        }
+    }
+}
