@@ -48,10 +48,10 @@ impl ProxyEnvironment {
         self.monitor.as_ref().is_none_or(FileMonitor::has_read_all)
     }
 
-    /// Scans the env files, and returns whether the variables may have changed.
-    pub(crate) async fn scan(&mut self) -> Result<bool, FileTaskError> {
+    /// Scans the env files, and updates the variables.
+    pub(crate) async fn scan(&mut self) -> Result<(), FileTaskError> {
         let Some(monitor) = &mut self.monitor else {
-            return Ok(false);
+            return Ok(());
         };
         let scan = monitor.scan(|_, text| Ok(env_file::parse(text))).await?;
         monitor.report(|_| true);
@@ -85,7 +85,7 @@ impl ProxyEnvironment {
             }
             self.merged = Arc::new(merged);
         }
-        Ok(changed)
+        Ok(())
     }
 
     /// Updates the inotify watches to the paths that the last scan depended on.

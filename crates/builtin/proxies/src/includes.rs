@@ -4,7 +4,7 @@
 //! and moves the absolute paths in links and includes to the place where the directory is here.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ffi::OsStr;
+use std::ffi::{OsStr, OsString};
 use std::fs::{self, Metadata};
 use std::io;
 use std::path::{Component, Path, PathBuf};
@@ -15,11 +15,12 @@ use portolan_file_watch::FileStamp;
 use portolan_file_watch::paths::{ListedFile, PathListing, is_absent, is_pattern};
 
 use crate::MAX_FILES;
+use crate::mounts::MountMap;
 
 /// The files that one include names.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct IncludeListing {
-    /// The files, sorted by name.
+    /// The files, in the order in which the proxy reads them.
     pub(crate) files: Vec<Arc<str>>,
     pub(crate) fault: Option<IncludeFault>,
     /// Whether a directory could not be read, which proves nothing about its files.
@@ -33,6 +34,8 @@ pub(crate) enum IncludeFault {
     NoDirectory,
     /// The file does not exist.
     NoFile,
+    /// The name of a file is not UTF-8.
+    BadName,
     /// The include, or a link that it names, leads out of the configured paths.
     Outside,
 }
@@ -44,6 +47,8 @@ pub(crate) struct IncludeLister<'a> {
     allowed: &'a [PathBuf],
     /// The [home](crate::layout::Layout::home) of the proxy.
     home: &'a Path,
+    /// The mounts of its container, which replace all guesses about its paths.
+    mounts: Option<&'a MountMap>,
     found: BTreeMap<Arc<str>, io::Result<FileStamp>>,
     /// The directories in which files may appear.
     directories: BTreeSet<PathBuf>,
@@ -76,7 +81,7 @@ const MAX_LINKS: usize = 40;
 const MAX_PATH_LENGTH: usize = 4096;
 
 /// The rules of both proxies for patterns: a wildcard does not match a leading dot.
-const MATCH_OPTIONS: MatchOptions = MatchOptions {
+pub(crate) const MATCH_OPTIONS: MatchOptions = MatchOptions {
     case_sensitive: true,
     require_literal_separator: true,
     require_literal_leading_dot: true,
@@ -138,22 +143,43 @@ pub(crate) fn allowed_directories(paths: &[String]) -> Vec<PathBuf> {
 }
 
 impl<'a> IncludeLister<'a> {
-    pub(crate) fn new(allowed: &'a [PathBuf], home: &'a Path) -> Self {
+    pub(crate) fn new(
+        allowed: &'a [PathBuf],
+        home: &'a Path,
+        mounts: Option<&'a MountMap>,
+    ) -> Self {
         Self {
             allowed,
             home,
+            mounts,
             found: BTreeMap::new(),
             directories: BTreeSet::new(),
             is_truncated: false,
         }
     }
 
-    /// Lists the files that match an absolute pattern. Blocks.
+    /// Lists the files that match an absolute pattern of the proxy. Blocks.
     pub(crate) fn list(&mut self, pattern: &Path) -> IncludeListing {
         let mut listing = IncludeListing::EMPTY;
+        let Some(mounts) = self.mounts else {
+            self.add_matches(pattern, &mut listing);
+            return listing;
+        };
+        let patterns = mounts.local_patterns(&normalize(pattern));
+        if patterns.is_empty() {
+            listing.fault = Some(IncludeFault::NoFile);
+        }
+        for pattern in &patterns {
+            self.add_matches(pattern, &mut listing);
+        }
+        listing
+    }
+
+    /// Adds the files that match a pattern to `listing`.
+    fn add_matches(&mut self, pattern: &Path, listing: &mut IncludeListing) {
         let Some((start, rest)) = self.locate(pattern) else {
             listing.fault = Some(IncludeFault::Outside);
-            return listing;
+            return;
         };
         // Each match is a directory as the proxy knows it, and the one that this leads to.
         let mut matches = vec![(start.clone(), start)];
@@ -166,6 +192,10 @@ impl<'a> IncludeLister<'a> {
                     continue;
                 };
                 for name in names {
+                    let Ok(name) = name.into_string() else {
+                        listing.fault = listing.fault.max(Some(IncludeFault::BadName));
+                        continue;
+                    };
                     match self.enter(&directory, &name, &mut 0) {
                         Ok((path, metadata)) if is_last && metadata.is_file() => {
                             let file = self.add_file(written.join(name), path, metadata);
@@ -186,7 +216,6 @@ impl<'a> IncludeLister<'a> {
                 }
             }
         }
-        listing
     }
 
     /// Returns whether a file that has not been found is certain not to be included.
@@ -212,6 +241,9 @@ impl<'a> IncludeLister<'a> {
             return None;
         }
         let path = normalize(path);
+        if self.mounts.is_some() {
+            return self.split(&path);
+        }
         self.split(&path).or_else(|| {
             let moved = self.home.join(self.part_in_home(&path)?);
             self.split(&normalize(&moved))
@@ -244,14 +276,14 @@ impl<'a> IncludeLister<'a> {
     }
 
     /// Returns the names in `directory` that match one part of a pattern, or `None` if it cannot be read.
-    fn matching_names(&mut self, directory: &Path, part: &OsStr) -> Option<Vec<String>> {
+    fn matching_names(&mut self, directory: &Path, part: &OsStr) -> Option<Vec<OsString>> {
         let part = part.to_str().unwrap_or_default();
         if !self.directories.contains(directory) {
             self.directories.insert(directory.to_owned());
         }
         let pattern = match Pattern::new(part) {
             Ok(pattern) if is_pattern(part) => pattern,
-            _ => return Some(vec![part.to_owned()]),
+            _ => return Some(vec![part.into()]),
         };
         let entries = match fs::read_dir(directory) {
             Ok(entries) => entries,
@@ -262,8 +294,8 @@ impl<'a> IncludeLister<'a> {
             }
         };
         let mut names: Vec<_> = entries
-            .filter_map(|entry| entry.ok()?.file_name().into_string().ok())
-            .filter(|name| pattern.matches_with(name, MATCH_OPTIONS))
+            .filter_map(|entry| Some(entry.ok()?.file_name()))
+            .filter(|name| pattern.matches_with(&name.to_string_lossy(), MATCH_OPTIONS))
             .collect();
         names.sort_unstable();
         Some(names)
@@ -292,9 +324,13 @@ impl<'a> IncludeLister<'a> {
         };
         *links += 1;
         let target = match fs::read_link(&path) {
-            Ok(target) if *links <= MAX_LINKS => directory.join(target),
+            Ok(target) if *links <= MAX_LINKS => target,
             _ => return Err(PathFailure::Absent),
         };
+        let target = self
+            .mounts
+            .and_then(|mounts| mounts.local_path(&target))
+            .unwrap_or_else(|| directory.join(target));
         let (start, rest) = self.locate(&target).ok_or(PathFailure::Outside)?;
         let mut reached = (start, metadata);
         for part in rest.parent().into_iter().flatten() {

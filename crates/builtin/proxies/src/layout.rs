@@ -6,6 +6,10 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+use portolan_sites::ProxyProduct;
+
+use crate::container::KnownContainer;
+use crate::mounts::MountMap;
 use crate::site::{Place, Proxy};
 use crate::traefik;
 
@@ -20,6 +24,11 @@ pub(crate) struct Layout {
     pub(crate) evidence: Evidence,
     /// Whether the configured path is a file. A container then may not have the rest of its directory.
     pub(crate) is_single_file: bool,
+    /// Whether a directory in `home` with an unusual name has `*.conf` files, which a container that we do not know
+    /// may get as its `conf.d`.
+    pub(crate) has_unread_sites: bool,
+    /// The mounts of the proxy's container, if it is known. `home` and all patterns are then paths in there.
+    pub(crate) mounts: Option<MountMap>,
 }
 
 /// The sign by which a layout was recognized, the weakest first.
@@ -44,7 +53,7 @@ struct Marker {
 /// The markers, of which the first that exists decides.
 const MARKERS: [Marker; 6] = [
     Marker::new("Caddyfile", Proxy::Caddy, &["Caddyfile"]),
-    Marker::new("nginx.conf", Proxy::Nginx, &["nginx.conf"]),
+    Marker::new(MAIN_FILE, Proxy::Nginx, &[MAIN_FILE]),
     Marker::new("proxy_host", Proxy::Nginx, PROXY_MANAGER_ENTRIES),
     Marker::new("sites-enabled", Proxy::Nginx, SITE_DIRECTORIES),
     Marker::new("conf.d", Proxy::Nginx, SITE_DIRECTORIES).with_extension("conf"),
@@ -61,8 +70,29 @@ const PROXY_MANAGER_ENTRIES: &[&str] = &[
     "custom/http.conf",
 ];
 
+/// The sites that people add to `NPMplus` by hand, which are beside its directory `nginx`.
+const NPM_PLUS_ENTRIES: [&str; 2] = ["../custom_nginx/http_top.conf", "../custom_nginx/http.conf"];
+
+/// The usual name of the main file of nginx.
+pub(crate) const MAIN_FILE: &str = "nginx.conf";
+
+/// The files whose variables the official image of nginx fills in, and which it then writes to `conf.d`.
+pub(crate) const TEMPLATES: &str = "templates/*.conf.template";
+
+/// The directories in which the packages of distributions keep the configuration.
+const PACKAGE_HOMES: [&str; 2] = ["/etc/nginx", "/etc/caddy"];
+
+/// The directories beside `nginx.conf` whose `*.conf` files are not meant to be sites.
+const OTHER_DIRECTORIES: [&str; 5] = [
+    "sites-available",
+    "snippets",
+    "modules-available",
+    "modules-enabled",
+    "default.d",
+];
+
 /// The sites of an nginx whose main file is part of its image.
-const SITE_DIRECTORIES: &[&str] = &["conf.d/*.conf", "sites-enabled/*"];
+pub(crate) const SITE_DIRECTORIES: &[&str] = &["conf.d/*.conf", "sites-enabled/*"];
 
 /// The directories in which markers are searched. People often give the directory of the proxy's Compose file,
 /// or that of all its data.
@@ -97,6 +127,49 @@ impl Layout {
         }
     }
 
+    /// Returns the layout that the proxy has in its container, if the files at the absolute `path` are those that it
+    /// starts with.
+    pub(crate) fn in_container(&self, container: &KnownContainer, path: &Path) -> Option<Self> {
+        let proxy = container.product.proxy();
+        let mounts = &container.mounts;
+        let configuration = container.configuration.as_ref()?;
+        let is_read = |pattern: &Path| {
+            let patterns = mounts.local_patterns(pattern);
+            patterns.iter().any(|local| local.starts_with(path))
+        };
+        let is_json = configuration.extension().is_some_and(|end| end == "json");
+        let home = configuration.parent()?;
+        let entries = match container.product {
+            ProxyProduct::Traefik | ProxyProduct::NginxProxyManager | ProxyProduct::NpmPlus => {
+                return None;
+            }
+            _ if is_read(configuration) && !is_json => {
+                vec![glob::Pattern::escape(configuration.file_name()?.to_str()?)]
+            }
+            // Only the main file of the image is known to include these.
+            ProxyProduct::Nginx if mounts.local_path(configuration).is_none() => {
+                let has_templates = is_read(&home.join(TEMPLATES));
+                SITE_DIRECTORIES
+                    .iter()
+                    .filter(|entry| has_templates || is_read(&home.join(entry)))
+                    .map(|entry| (*entry).to_owned())
+                    .collect()
+            }
+            _ => return None,
+        };
+        (!entries.is_empty()).then(|| Self {
+            entries,
+            is_single_file: self.is_single_file,
+            mounts: Some(mounts.clone()),
+            ..Self::new(proxy, home, &[])
+        })
+    }
+
+    /// Returns whether the files are where the package of a proxy on the host has them.
+    pub(crate) fn is_of_package(&self) -> bool {
+        PACKAGE_HOMES.iter().any(|home| self.home.starts_with(home))
+    }
+
     /// Returns the absolute pattern for one that may be relative to the home.
     pub(crate) fn pattern(&self, pattern: &str) -> PathBuf {
         self.home.join(pattern)
@@ -104,8 +177,13 @@ impl Layout {
 
     /// Returns the place that stands for an entry in messages.
     pub(crate) fn place(&self, entry: &str) -> Place {
+        let pattern = self.pattern(entry);
+        let local = self
+            .mounts
+            .as_ref()
+            .and_then(|mounts| mounts.local_path(&pattern));
         Place {
-            file: self.pattern(entry).to_string_lossy().into(),
+            file: local.unwrap_or(pattern).to_string_lossy().into(),
             line: None,
         }
     }
@@ -117,6 +195,8 @@ impl Layout {
             entries: entries.iter().map(|entry| (*entry).to_owned()).collect(),
             evidence: Evidence::Name,
             is_single_file: false,
+            has_unread_sites: false,
+            mounts: None,
         }
     }
 
@@ -139,7 +219,7 @@ impl Layout {
         for home in HOMES.map(|home| path.join(home)) {
             for marker in &MARKERS {
                 if chosen.is_none_or(|chosen| chosen == marker.proxy) && marker.is_in(&home) {
-                    return Some(marker.layout(&home));
+                    return Some(marker.layout(&home, path));
                 }
             }
         }
@@ -195,15 +275,21 @@ impl Marker {
         }
     }
 
-    fn layout(&self, home: &Path) -> Layout {
+    /// Returns the layout of a `home` that is at or below the configured `path`.
+    fn layout(&self, home: &Path, path: &Path) -> Layout {
         let evidence = match self.extension {
             Some(_) => Evidence::Extension,
             None => Evidence::Name,
         };
-        Layout {
+        let mut layout = Layout {
             evidence,
+            has_unread_sites: self.name == MAIN_FILE && has_unusual_site_directory(home),
             ..Layout::new(self.proxy, home, self.entries)
+        };
+        if self.entries == PROXY_MANAGER_ENTRIES && home != path {
+            layout.entries.extend(NPM_PLUS_ENTRIES.map(str::to_owned));
         }
+        layout
     }
 
     /// Returns whether `home` has the marker. A directory that cannot be read has none, because it may as well
@@ -215,6 +301,24 @@ impl Marker {
             None => fs::symlink_metadata(path).is_ok(),
         }
     }
+}
+
+/// Returns whether `home` lacks `conf.d`, and has another directory that could be mounted in its place.
+fn has_unusual_site_directory(home: &Path) -> bool {
+    if home.join("conf.d").exists() {
+        return false;
+    }
+    fs::read_dir(home)
+        .into_iter()
+        .flatten()
+        .take(MAX_EXAMINED)
+        .flatten()
+        .filter(|entry| {
+            !OTHER_DIRECTORIES
+                .iter()
+                .any(|name| entry.file_name() == *name)
+        })
+        .any(|entry| extensions(&entry.path()).is_ok_and(|found| found.contains("conf")))
 }
 
 /// Returns whether a directory is one in which the files of nginx have no extension.

@@ -3,15 +3,14 @@
 //! Which files matter depends on their content. So a scan alternates between reading the files and searching
 //! them, until the search finds no include that has not been listed.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
-use std::path::{Path, PathBuf};
+mod proxies;
+
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Instant;
 
-use portolan_file_watch::paths::{
-    self, DirectoryScanMode, FileSelectionRules, ListedFile, PathListing, is_absent,
-};
+use portolan_file_watch::paths::{DirectoryScanMode, FileSelectionRules};
 use portolan_file_watch::{
     FileMonitor, FileMonitorConfig, FileScanResult, FileTaskError, MemoryRetry, PathErrorKind,
     blocking,
@@ -19,15 +18,18 @@ use portolan_file_watch::{
 use portolan_memory::{GrowthBudget, NotEnoughMemory};
 use portolan_proto::Name;
 use portolan_runtime::clock;
+use portolan_sites::{ProxyDirectory, ProxyNetwork};
 use portolan_state::StateDirectory;
 use rustix::process::{Uid, geteuid};
 use tracing::debug;
 
+use self::proxies::RootProxies;
 use crate::MAX_DEPTH;
 use crate::caddy::CaddyFile;
 use crate::environment::{EnvVariables, ProxyEnvironment};
-use crate::includes::{IncludeLister, allowed_directories};
-use crate::layout::{Evidence, Layout};
+use crate::layout::Evidence;
+use crate::listing::{DetectedRoot, FileOwner, RootListings};
+use crate::moved_mount::MovedMountReporter;
 use crate::nginx::NginxFile;
 use crate::report::SiteProblemReporter;
 use crate::site::Proxy;
@@ -52,8 +54,10 @@ pub(crate) struct ReaderSettings {
     /// The sentence that says how to give the directive a variable.
     pub(crate) variable_remedy: &'static str,
     pub(crate) domains: Vec<Name>,
-    /// Whether the rules of Traefik for addresses and `localhost` count, as they do in Joyride.
-    pub(crate) serves_localhost: bool,
+    /// The containers that may be the proxies, unless the directive does not ask for them.
+    pub(crate) containers: Option<ProxyDirectory>,
+    /// Whether every rule of Traefik gives a name, as in Joyride. That includes addresses and `localhost`.
+    pub(crate) serves_every_rule: bool,
     /// Whether a path without sites is a problem.
     pub(crate) expects_sites: bool,
     pub(crate) metrics: Option<TraefikMetrics>,
@@ -67,6 +71,9 @@ pub(crate) struct ProxyReader {
     monitor: FileMonitor,
     environment: ProxyEnvironment,
     proxy: Option<Proxy>,
+    domains: Vec<Name>,
+    expects_sites: bool,
+    proxies: RootProxies,
     /// Shared only while a job on the blocking pool uses it.
     tree: Arc<ConfigTree>,
     /// Whether the tree has changed since the last search.
@@ -74,6 +81,8 @@ pub(crate) struct ProxyReader {
     /// The time at which the sites that did not fit into the memory are tried again.
     retry_at: Option<Instant>,
     retry: MemoryRetry,
+    /// Whether the includes of the last search did not fit into the memory.
+    was_cut_short: bool,
     is_first_scan: bool,
     /// The place and the variant of the store, until the first scan has opened that.
     unopened_store: Option<(StateDirectory, String)>,
@@ -86,6 +95,7 @@ pub(crate) struct ProxyReader {
     bad_routers: BTreeMap<Arc<str>, usize>,
     reporter: SiteProblemReporter,
     traefik_reporter: TraefikProblemReporter,
+    moved_mounts: MovedMountReporter,
     metrics: Option<(TraefikMetrics, TraefikGauges)>,
 }
 
@@ -97,27 +107,16 @@ enum ParsedFile {
     Traefik(usize, Result<ParsedTraefikRouters, TraefikFileError>),
 }
 
-/// The result of listing all roots.
-#[derive(Default)]
-struct RootListings {
-    roots: Vec<ConfigRoot>,
-    listings: Vec<PathListing>,
-    owners: BTreeMap<Arc<str>, FileOwner>,
-}
-
-/// The first root that has a file.
-#[derive(Clone, Copy)]
-struct FileOwner {
-    proxy: Proxy,
-    root_index: usize,
-}
-
 /// The maximum number of rounds in one scan. The next scan goes on with any includes that are left.
 const MAX_SCAN_ROUNDS: usize = MAX_DEPTH + 1;
 
 impl ReaderSettings {
     /// Returns the settings that complete names, each on a line after a line break.
     fn store_variant(&self) -> String {
+        // The variables of `traefik-externals` are those of the process, some of which differ at each start.
+        if self.serves_every_rule {
+            return format!("\n{}", self.monitor.plugin);
+        }
         let domains = self.domains.iter().map(|domain| format!("\n{domain}"));
         let variables = self
             .variables
@@ -147,23 +146,26 @@ impl ProxyReader {
         let environment = ProxyEnvironment::new(env_monitor, &Arc::new(settings.variables));
         let new_root = |path: &String| ConfigRoot {
             path: path.as_str().into(),
+            absolute_path: std::path::absolute(path).unwrap_or_else(|_| PathBuf::from(path)),
             ..ConfigRoot::default()
         };
         let tree = ConfigTree {
             roots: settings.monitor.paths.iter().map(new_root).collect(),
             files: BTreeMap::new(),
-            variables: environment.variables(),
-            domains: settings.domains,
-            serves_localhost: settings.serves_localhost,
+            serves_every_rule: settings.serves_every_rule,
         };
         Self {
             monitor: FileMonitor::new(settings.monitor),
             environment,
             proxy: settings.proxy,
+            domains: settings.domains,
+            expects_sites: settings.expects_sites,
+            proxies: RootProxies::new(settings.containers, &tree.roots),
             tree: Arc::new(tree),
             is_search_due: true,
             retry_at: None,
             retry: MemoryRetry::default(),
+            was_cut_short: false,
             is_first_scan: true,
             unopened_store: settings
                 .state_directory
@@ -174,6 +176,7 @@ impl ProxyReader {
             bad_routers: BTreeMap::new(),
             reporter: SiteProblemReporter::new(plugin, settings.expects_sites),
             traefik_reporter: TraefikProblemReporter::new(plugin, settings.variable_remedy),
+            moved_mounts: MovedMountReporter::default(),
             metrics: settings.metrics.map(|metrics| {
                 let gauges = metrics.share();
                 (metrics, gauges)
@@ -187,10 +190,11 @@ impl ProxyReader {
         &mut self,
         served: impl Iterator<Item = &Name>,
     ) -> Result<Option<SiteSearch>, FileTaskError> {
-        if self.environment.scan().await? {
-            Arc::make_mut(&mut self.tree).variables = self.environment.variables();
-            self.monitor.forget();
+        if self.is_first_scan {
+            self.open_store().await?;
+            self.proxies.wait_for_engines().await;
         }
+        self.environment.scan().await?;
         // A file that only root can read would otherwise fail at its next change, and work after each restart.
         let user = geteuid();
         if std::mem::replace(&mut self.user, user) != user {
@@ -199,37 +203,29 @@ impl ProxyReader {
         let start = clock::now();
         let is_retry = self.retry_at.is_some_and(|time| time <= start);
         self.is_search_due |= is_retry;
-        let mut latest = None;
-        for _ in 0..MAX_SCAN_ROUNDS {
-            self.read_files().await?;
-            if !std::mem::take(&mut self.is_search_due) {
-                break;
-            }
-            let tree = Arc::clone(&self.tree);
-            let search = latest.insert(blocking(move || tree.search()).await?);
-            let patterns = std::mem::take(&mut search.patterns);
-            let tree = Arc::make_mut(&mut self.tree);
-            tree.mark_roots_with_sites(search);
-            if !tree.set_includes(patterns) {
-                break;
-            }
-        }
+        let mut latest = self.read_and_search().await?;
         self.is_first_scan = false;
-        if self.forget_earlier_sites().await? && latest.is_none() {
+        if self.forget_earlier_sites() && latest.is_none() {
             let tree = Arc::clone(&self.tree);
             latest = Some(blocking(move || tree.search()).await?);
         }
 
         if let Some(search) = &mut latest {
+            let served: HashSet<_> = served.collect();
             self.reporter.find_empty_roots(&self.tree, search);
             self.add_earlier_sites(search);
-            let has_refused = search.limit_memory(&served.collect());
+            let has_refused = search.limit_memory(&served) || self.was_cut_short;
             if !is_retry {
                 self.retry = MemoryRetry::default();
             }
             let cost = clock::now().saturating_duration_since(start);
             self.retry_at = has_refused.then(|| clock::now() + self.retry.next_delay(cost));
             self.reporter.report_omissions(search);
+            if self.was_cut_short && !served.is_empty() {
+                latest = None;
+            }
+        }
+        if let Some(search) = &latest {
             if let Some((metrics, gauges)) = &self.metrics {
                 metrics.reloads.inc();
                 gauges.set(search.name_count, self.bad_routers.values().sum());
@@ -238,13 +234,61 @@ impl ProxyReader {
                 store.replace(&search.sites);
             }
         }
+        if let Some(store) = &mut self.store {
+            store.replace_facts(self.proxies.facts());
+        }
+        self.moved_mounts.report(self.monitor.target()).await?;
         let with_bad_routers = self.bad_routers.iter().filter(|(_, count)| **count > 0);
         let bad_files: Vec<_> = with_bad_routers
             .map(|(path, _)| path)
             .chain(&self.broken)
             .collect();
+        let has_earlier_sites = |root: &str| {
+            self.store
+                .as_ref()
+                .is_some_and(|store| store.has_earlier_sites(root))
+        };
         self.reporter
-            .report_paths(&self.monitor, &self.tree, &bad_files);
+            .report_paths(&self.monitor, &self.tree, &bad_files, has_earlier_sites);
+        Ok(latest)
+    }
+
+    /// Makes the next scan return all sites, even if they have not changed.
+    pub(crate) fn request_search(&mut self) {
+        self.is_search_due = true;
+    }
+
+    /// Returns the way in which the LAN reaches the proxy of a configured path.
+    pub(crate) fn network(&self, root: &str) -> &ProxyNetwork {
+        let mut all = self.tree.roots.iter().zip(self.proxies.facts());
+        all.find(|(known, _)| *known.path == *root)
+            .map_or(&ProxyNetwork::Unknown, |(_, facts)| &facts.network)
+    }
+
+    /// Reads and searches the files until no include and no variable is missing. Returns the last search, if one
+    /// was due.
+    async fn read_and_search(&mut self) -> Result<Option<SiteSearch>, FileTaskError> {
+        let mut latest = None;
+        for _ in 0..MAX_SCAN_ROUNDS {
+            if !self.read_files().await? {
+                continue;
+            }
+            if !std::mem::take(&mut self.is_search_due) {
+                break;
+            }
+            let tree = Arc::clone(&self.tree);
+            let search = latest.insert(blocking(move || tree.search()).await?);
+            self.was_cut_short = search.was_cut_short();
+            let patterns = std::mem::take(&mut search.patterns);
+            let tree = Arc::make_mut(&mut self.tree);
+            tree.mark_roots_with_sites(search);
+            // A search that is cut short has not asked for all includes, whose files must stay.
+            let has_new_includes = tree.set_includes(patterns, !self.was_cut_short);
+            self.proxies.want_variables_of(search, &tree.roots);
+            if !self.proxies.ask_for_variables().await && !has_new_includes {
+                break;
+            }
+        }
         Ok(latest)
     }
 
@@ -256,15 +300,23 @@ impl ProxyReader {
         }
     }
 
+    /// Reads what the state directory has from before the start.
+    async fn open_store(&mut self) -> Result<(), FileTaskError> {
+        let Some((directory, variant)) = self.unopened_store.take() else {
+            return Ok(());
+        };
+        let roots = self.tree.roots.iter().map(|root| Arc::clone(&root.path));
+        let store = SiteStore::open(directory, roots.collect(), variant).await?;
+        self.proxies.restore(store.facts());
+        self.store = Some(store);
+        Ok(())
+    }
+
     /// Forgets the sites from before the start for each root that has now been read completely. Returns whether
     /// there were any.
-    async fn forget_earlier_sites(&mut self) -> Result<bool, FileTaskError> {
-        if let Some((directory, variant)) = self.unopened_store.take() {
-            let roots = self.tree.roots.iter().map(|root| Arc::clone(&root.path));
-            self.store = Some(SiteStore::open(directory, roots.collect(), variant).await?);
-        }
+    fn forget_earlier_sites(&mut self) -> bool {
         let Some(store) = &mut self.store else {
-            return Ok(false);
+            return false;
         };
         let errors = self.monitor.errors();
         let is_in_doubt = |root: &ConfigRoot| {
@@ -274,7 +326,8 @@ impl ProxyReader {
                 .layout
                 .as_ref()
                 .is_none_or(|layout| layout.evidence == Evidence::None);
-            (has_no_files && is_unrecognized)
+            (has_no_files && (is_unrecognized || root.is_empty))
+                || self.was_cut_short
                 || !self.environment.has_read_all()
                 || self.broken.iter().any(|file| root.contains(file))
                 || errors
@@ -282,11 +335,11 @@ impl ProxyReader {
                     .any(|error| error.kind != PathErrorKind::Empty && root.contains(&error.path))
         };
         let roots = &self.tree.roots;
-        Ok(store.forget_unless(|path| {
+        store.forget_unless(|path| {
             roots
                 .iter()
                 .any(|root| *root.path == *path && is_in_doubt(root))
-        }))
+        })
     }
 
     /// Completes a search with the sites from before the start whose files cannot be read.
@@ -301,7 +354,7 @@ impl ProxyReader {
                 && !self.broken.contains(file)
                 && !incomplete.contains(file)
         };
-        if self.environment.has_read_all() {
+        if self.environment.has_read_all() && !self.was_cut_short {
             store.forget_files(is_intact);
         }
         search.add_missing(store.earlier_sites());
@@ -314,8 +367,9 @@ impl ProxyReader {
     }
 
     /// Waits until the files should be scanned again.
-    pub(crate) async fn wait_for_change(&self) {
+    pub(crate) async fn wait_for_change(&mut self) {
         tokio::select! {
+            () = self.proxies.wait_for_change() => {}
             () = self.monitor.wait_for_change() => {}
             () = self.environment.wait_for_change() => {}
             () = clock::sleep_until(self.retry_at) => {}
@@ -334,20 +388,49 @@ impl ProxyReader {
     /// Returns whether every file that must exist has been read and parsed.
     pub(crate) fn has_read_required(&self) -> bool {
         self.broken.is_empty()
+            && !self.was_cut_short
             && self.environment.has_read_all()
             && self.monitor.has_read_required()
     }
 
-    /// Lists the known includes, and parses the files that have changed.
-    async fn read_files(&mut self) -> Result<(), FileTaskError> {
-        let tree = Arc::clone(&self.tree);
+    /// Examines the configured paths, and updates what is known about their proxies.
+    async fn detect_roots(&mut self) -> Result<Vec<DetectedRoot>, FileTaskError> {
         let target = self.monitor.target();
         let proxy = self.proxy;
+        let detected: Vec<_> = blocking(move || {
+            let paths = target.paths.iter();
+            paths.map(|path| DetectedRoot::of(path, proxy)).collect()
+        })
+        .await?;
+        self.is_search_due |= self.proxies.follow(&detected);
+        self.proxies.ask_for_variables().await;
+
+        let variables = self.environment.variables();
+        let mut roots = self.tree.roots.clone();
+        self.proxies.apply(&mut roots, &variables, &self.domains);
+        if roots != self.tree.roots {
+            let mut pairs = roots.iter().zip(&self.tree.roots);
+            if pairs.any(|(new, old)| new.variables != old.variables) {
+                self.monitor.forget();
+            }
+            Arc::make_mut(&mut self.tree).roots = roots;
+            self.is_search_due = true;
+        }
+        Ok(detected)
+    }
+
+    /// Lists the known includes, and parses the files that have changed. Returns `false` if they have to be parsed
+    /// again, with the values of further variables.
+    async fn read_files(&mut self) -> Result<bool, FileTaskError> {
+        let detected = self.detect_roots().await?;
+        let tree = Arc::clone(&self.tree);
+        let target = self.monitor.target();
+        let expects_sites = self.expects_sites;
         let RootListings {
             roots,
             listings,
             owners,
-        } = blocking(move || RootListings::list(&tree, &target, proxy)).await?;
+        } = blocking(move || RootListings::list(&tree, detected, &target, expects_sites)).await?;
         if roots != self.tree.roots {
             Arc::make_mut(&mut self.tree).roots = roots;
             // Traefik has no includes, and its files count only as the monitor reports them.
@@ -357,7 +440,6 @@ impl ProxyReader {
         if self.is_first_scan {
             self.monitor.skip_settling();
         }
-        let variables = self.environment.variables();
         let tree = Arc::clone(&self.tree);
         // Most scans read no file, and so need not add up the others.
         let mut growth = None;
@@ -367,7 +449,8 @@ impl ProxyReader {
             let Some(owner) = owners.get(path) else {
                 return Ok(None);
             };
-            let parsed = ParsedFile::parse(*owner, path, text, &variables)?;
+            let variables = &tree.roots[owner.root_index].variables;
+            let parsed = ParsedFile::parse(*owner, path, text, variables)?;
             let bytes = parsed.memory();
             let old_bytes = tree.files.get(path).map_or(0, ConfigFile::memory);
             replacements.spend(bytes.min(old_bytes))?;
@@ -379,9 +462,22 @@ impl ProxyReader {
             }
             Ok(Some(parsed))
         };
-        let scan = self.monitor.scan_with(|| listings, parse).await?;
+        let mut scan = self.monitor.scan_with(|| listings, parse).await?;
+
+        // The routers of Traefik are reported as they are stored, so their variables must be known by then.
+        for load in &scan.loads {
+            if let Some(Some(ParsedFile::Traefik(root_index, Ok(routers)))) = &load.parsed {
+                self.proxies
+                    .want_variables(*root_index, &routers.wanted_variables);
+            }
+        }
+        let has_new_variables = self.proxies.ask_for_variables().await;
+        if has_new_variables {
+            scan.loads.clear();
+            self.monitor.forget();
+        }
         self.store(scan);
-        Ok(())
+        Ok(!has_new_variables)
     }
 
     fn store(&mut self, scan: FileScanResult<Option<ParsedFile>>) {
@@ -438,7 +534,9 @@ impl ProxyReader {
             ParsedFile::Traefik(_, Err(error)) => {
                 let has_names =
                     matches!(old, Some(ConfigFile::Traefik { names, .. }) if !names.is_empty());
-                let may_be_stored = self.store.is_some() || self.unopened_store.is_some();
+                let may_be_stored = self.store.as_ref().is_some_and(|store| {
+                    store.earlier_sites().any(|site| site.place.file == *path)
+                });
                 self.traefik_reporter
                     .broken(path, &error, has_names || may_be_stored);
                 return false;
@@ -488,87 +586,6 @@ impl ParsedFile {
             }
         })
     }
-}
-
-impl RootListings {
-    /// Lists the files of each root. Blocks.
-    fn list(tree: &ConfigTree, target: &FileMonitorConfig, proxy: Option<Proxy>) -> Self {
-        let allowed = allowed_directories(&target.paths);
-        let mut result = Self::default();
-        for (index, root) in tree.roots.iter().enumerate() {
-            // A root that cannot be listed keeps its files, because its volume may be away.
-            let mut root = root.clone();
-            let listing = match Layout::detect(Path::new(&*root.path), proxy) {
-                Ok(layout) if let Some(lost) = root.lost_layout(layout.as_ref()) => {
-                    list_lost_home(&lost.home)
-                }
-                Ok(layout) => {
-                    root.update_layout(layout);
-                    list_root(&mut root, tree, &allowed, &target.selection)
-                }
-                Err(error) if is_absent(&error) => PathListing::Missing,
-                Err(error) => PathListing::Unreadable(error),
-            };
-            if let (Some(layout), PathListing::Files { found, .. }) = (&root.layout, &listing) {
-                for file in found {
-                    let path = Arc::clone(&file.path);
-                    result.owners.entry(path).or_insert(FileOwner {
-                        proxy: layout.proxy,
-                        root_index: index,
-                    });
-                }
-            }
-            result.roots.push(root);
-            result.listings.push(listing);
-        }
-        result
-    }
-}
-
-/// Returns the listing of a root in whose `home` the marker of its layout is no longer found. Blocks.
-fn list_lost_home(home: &Path) -> PathListing {
-    match fs::read_dir(home) {
-        Err(error) if !is_absent(&error) => PathListing::Files {
-            found: vec![ListedFile {
-                path: home.to_string_lossy().into(),
-                stamp: Err(error),
-            }],
-            below: Vec::new(),
-            complete: false,
-            truncated: false,
-        },
-        _ => PathListing::Missing,
-    }
-}
-
-/// Lists the files of a root that exists, and updates its includes. Blocks.
-fn list_root(
-    root: &mut ConfigRoot,
-    tree: &ConfigTree,
-    allowed: &[PathBuf],
-    selection: &FileSelectionRules,
-) -> PathListing {
-    let home = match &root.layout {
-        Some(layout) if layout.proxy == Proxy::Traefik => {
-            return paths::list(&root.path, selection);
-        }
-        Some(layout) => &layout.home,
-        None => Path::new(&*root.path),
-    };
-    let mut lister = IncludeLister::new(allowed, home);
-    let listings: Vec<_> = root
-        .includes
-        .keys()
-        .map(|pattern| lister.list(pattern))
-        .collect();
-    // The monitor keeps a vanished file for a moment, because it may be about to be written again. After a listing
-    // that is not complete, it keeps all of them.
-    let is_complete = lister.is_complete();
-    for (known, mut listing) in root.includes.values_mut().zip(listings) {
-        listing.keep_files_of(known, |file| is_complete && tree.files.contains_key(file));
-        *known = listing;
-    }
-    lister.finish()
 }
 
 #[cfg(test)]

@@ -6,15 +6,17 @@ use std::sync::Arc;
 
 use portolan_memory::GrowthBudget;
 use portolan_proto::Name;
+use portolan_sites::SiteAction;
 
 use crate::MAX_NAMES;
 use crate::caddy::{self, CaddyFile};
+use crate::container::KnownContainer;
 use crate::environment::EnvVariables;
 use crate::findings::{Findings, Omission, OmissionCause, is_address, is_localhost};
 use crate::includes::IncludeListing;
 use crate::layout::{Evidence, Layout};
 use crate::nginx::{self, NginxFile};
-use crate::site::{Place, Proxy, Site};
+use crate::site::{Place, Proxy, Site, SiteService};
 use crate::traefik::RoutedName;
 
 /// The last usable content of the files of one directive.
@@ -23,23 +25,31 @@ pub(crate) struct ConfigTree {
     /// The configured paths, in their order.
     pub(crate) roots: Vec<ConfigRoot>,
     pub(crate) files: BTreeMap<Arc<str>, ConfigFile>,
-    pub(crate) variables: Arc<EnvVariables>,
-    /// The domains that complete names such as `jellyfin.*`.
-    pub(crate) domains: Vec<Name>,
-    /// Whether the rules of Traefik for addresses, `localhost` and the names below it count.
-    pub(crate) serves_localhost: bool,
+    /// Whether every rule of Traefik gives a name, as in Joyride. That includes addresses and `localhost`.
+    pub(crate) serves_every_rule: bool,
 }
 
 /// One configured path, as it was last listed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ConfigRoot {
     pub(crate) path: Arc<str>,
+    pub(crate) absolute_path: PathBuf,
     /// The proxy and its first files, if any were recognized.
     pub(crate) layout: Option<Layout>,
     /// The files of each include, by its absolute pattern.
     pub(crate) includes: BTreeMap<PathBuf, IncludeListing>,
     /// Whether the last search found a site, which shows that the layout is the right one.
     pub(crate) has_sites: bool,
+    /// Whether the path is a directory without any entry.
+    pub(crate) is_empty: bool,
+    /// The container of the proxy, if it is known.
+    pub(crate) container: Option<KnownContainer>,
+    /// The variables of the proxy.
+    pub(crate) variables: Arc<EnvVariables>,
+    /// The domains that complete names such as `jellyfin.*`.
+    pub(crate) domains: Vec<Name>,
+    /// Further hosts that such names may stand for.
+    pub(crate) extra_hosts: Vec<String>,
 }
 
 /// The part of a file that is needed to find its names.
@@ -62,6 +72,8 @@ pub(crate) struct SiteSearch {
     pub(crate) omissions: BTreeSet<Omission>,
     /// The includes that each root needs.
     pub(crate) patterns: Vec<BTreeSet<PathBuf>>,
+    /// The variables without a value that the names of each root need.
+    pub(crate) wanted_variables: Vec<BTreeSet<String>>,
     /// Whether the memory is too short to hold the names that have disappeared.
     pub(crate) lacks_room_for_hold: bool,
 }
@@ -89,18 +101,26 @@ impl ConfigTree {
             search.sites.append(&mut findings.sites);
             search.omissions.append(&mut findings.omissions);
             search.patterns.push(findings.patterns);
+            search.wanted_variables.push(findings.wanted_variables);
         }
         search.limit_names();
         search
     }
 
-    /// Replaces the includes of each root with `patterns`. Returns whether one of them has not been listed.
-    pub(crate) fn set_includes(&mut self, patterns: Vec<BTreeSet<PathBuf>>) -> bool {
+    /// Adds `patterns` to the includes of each root, and removes the others if they `are_complete`. Returns whether
+    /// one of them has not been listed.
+    pub(crate) fn set_includes(
+        &mut self,
+        patterns: Vec<BTreeSet<PathBuf>>,
+        are_complete: bool,
+    ) -> bool {
         let mut has_new = false;
         for (root, patterns) in self.roots.iter_mut().zip(patterns) {
-            root.includes.retain(|known, _| patterns.contains(known));
-            has_new |= root.includes.len() < patterns.len();
+            if are_complete {
+                root.includes.retain(|known, _| patterns.contains(known));
+            }
             for pattern in patterns {
+                has_new |= !root.includes.contains_key(&pattern);
                 root.includes
                     .entry(pattern)
                     .or_insert(IncludeListing::EMPTY);
@@ -123,14 +143,25 @@ impl ConfigTree {
                 _ => continue,
             };
             let is_served = |routed: &&RoutedName| {
-                self.serves_localhost || !(is_localhost(&routed.name) || is_address(&routed.name))
+                self.serves_every_rule || !(is_localhost(&routed.name) || is_address(&routed.name))
             };
             for routed in names.iter().filter(is_served) {
                 let place = Place {
                     file: Arc::clone(path),
                     line: routed.line,
                 };
-                findings.add_site(routed.name.clone(), place, routed.port);
+                let service = SiteService {
+                    port: routed.route.port,
+                    // The ports of entry points are in the static configuration.
+                    listeners: Arc::default(),
+                    action: if self.serves_every_rule {
+                        SiteAction::Serves
+                    } else {
+                        routed.route.action
+                    },
+                    wildcard_depth: routed.wildcard_depth,
+                };
+                findings.add_site(routed.name.clone(), place, service);
             }
         }
     }
@@ -180,8 +211,25 @@ impl ConfigRoot {
     /// Returns whether a file or directory is part of the root.
     pub(crate) fn contains(&self, path: &str) -> bool {
         let path = Path::new(path);
-        let mut layout = self.layout.iter();
-        path.starts_with(&*self.path) || layout.any(|layout| path.starts_with(&layout.home))
+        let is_in_home =
+            |layout: &Layout| layout.mounts.is_none() && path.starts_with(&layout.home);
+        path.starts_with(&*self.path)
+            || path.starts_with(&self.absolute_path)
+            || self.layout.as_ref().is_some_and(is_in_home)
+    }
+
+    /// Returns the pattern that an import of `target` in `file` stands for.
+    pub(crate) fn beside(&self, file: &str, target: &str) -> PathBuf {
+        let file = Path::new(file);
+        let mounts = self
+            .layout
+            .as_ref()
+            .and_then(|layout| layout.mounts.as_ref());
+        let in_container = mounts.and_then(|mounts| mounts.proxy_path(file));
+        in_container
+            .as_deref()
+            .unwrap_or(file)
+            .with_file_name(target)
     }
 }
 
@@ -233,6 +281,13 @@ impl SiteSearch {
         self.omissions.insert(refusal);
         self.limit_names();
         true
+    }
+
+    /// Returns whether the includes did not fit into the memory, so that any site may be missing.
+    pub(crate) fn was_cut_short(&self) -> bool {
+        self.omissions
+            .iter()
+            .any(|omission| matches!(omission.cause, OmissionCause::NoMemoryToExpand(_)))
     }
 
     /// Returns the files with an include that was not followed.
