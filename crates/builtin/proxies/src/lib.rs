@@ -1,8 +1,8 @@
 //! Names from the files of reverse proxies: the directives `proxy-names` and `traefik-externals`.
 //!
 //! ```text
-//! layout, includes --> reader --> nginx, caddy, traefik --> site_table --> task --> record table
-//! (list the files)     (parses)   (find the sites)          (holds names)
+//! container --> layout, includes --> reader --> nginx, caddy, traefik --> decision --> site_table --> task
+//! (the engine)  (list the files)     (parses)   (find the sites)          (the rules)  (holds names)
 //! ```
 //!
 //! The search for sites does not use the disk. It works on the parsed files in a `tree::ConfigTree`, and
@@ -11,9 +11,12 @@
 #![forbid(unsafe_code)]
 
 mod caddy;
+mod container;
+mod decision;
 mod directive;
 mod env_file;
 mod environment;
+mod expansion;
 mod findings;
 #[cfg(test)]
 mod fixture;
@@ -21,6 +24,9 @@ mod fixture;
 pub mod fuzz;
 mod includes;
 mod layout;
+mod listing;
+mod mounts;
+mod moved_mount;
 mod nginx;
 mod problems;
 mod reader;
@@ -43,6 +49,9 @@ const MAX_NAMES: usize = 100_000;
 
 /// The maximum number of files that `proxy-names` reads below one path.
 const MAX_FILES: usize = 25_000;
+
+/// The maximum number of variables for which the container of a proxy is asked.
+const MAX_VARIABLES: usize = 256;
 
 /// The maximum depth of blocks and includes.
 const MAX_DEPTH: usize = 32;

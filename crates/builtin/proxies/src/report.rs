@@ -96,23 +96,42 @@ impl SiteProblemReporter {
     }
 
     /// Reports the paths that cannot be read, and those without a site unless another problem says why.
-    /// `bad_files` are the files that have such a problem.
+    /// `bad_files` are the files that have such a problem. `has_earlier_sites` says whether a configured path has
+    /// sites from before the start.
     pub(crate) fn report_paths(
         &self,
         monitor: &FileMonitor,
         tree: &ConfigTree,
         bad_files: &[&Arc<str>],
+        has_earlier_sites: impl Fn(&str) -> bool,
     ) {
         let mut errors = monitor.errors();
         // One file stands for all that do not fit into the memory.
         let first_refused = errors.iter().find(|error| is_refused(error)).cloned();
         let is_repeated =
             |error: &PathError| is_refused(error) && Some(error) != first_refused.as_ref();
+        let is_missing = |error: &PathError| error.kind == PathErrorKind::Missing;
+        // The default directory of `traefik-externals` may be missing without a problem, unless it had sites.
+        let is_gone = |root: &ConfigRoot| {
+            errors
+                .iter()
+                .any(|error| is_missing(error) && error.path == root.path)
+        };
+        let emptied: BTreeSet<&str> = tree
+            .roots
+            .iter()
+            .filter(|root| root.is_empty || (!self.expects_sites && is_gone(root)))
+            .filter(|root| (root.has_sites && self.expects_sites) || has_earlier_sites(&root.path))
+            .map(|root| &*root.path)
+            .collect();
+        let of_emptied = emptied
+            .iter()
+            .map(|path| emptied_problem(path, self.expects_sites).with_plugin(self.plugin));
         if !self.expects_sites {
-            monitor.report(|error| !is_repeated(error));
+            monitor.report(|error| !is_repeated(error) && !emptied.contains(&*error.path));
+            self.reporter.replace(FILE_MISSING, of_emptied);
             return;
         }
-        let is_missing = |error: &PathError| error.kind == PathErrorKind::Missing;
         monitor.report(|error| {
             let has_own_problem = is_missing(error) || is_forbidden(error);
             error.kind != PathErrorKind::Empty && !has_own_problem && !is_repeated(error)
@@ -120,9 +139,10 @@ impl SiteProblemReporter {
         errors.retain(|error| error.kind != PathErrorKind::Empty);
         let missing = errors
             .iter()
-            .filter(|error| is_missing(error))
+            .filter(|error| is_missing(error) && !emptied.contains(&*error.path))
             .map(|error| missing_problem(&error.path).with_plugin(self.plugin));
-        self.reporter.replace(FILE_MISSING, missing);
+        self.reporter
+            .replace(FILE_MISSING, missing.chain(of_emptied));
         let forbidden = errors
             .iter()
             .filter(|error| is_forbidden(error))
@@ -131,7 +151,8 @@ impl SiteProblemReporter {
         self.reporter.replace(FILE_UNREADABLE, forbidden);
 
         let has_other_problem = |root: &ConfigRoot| {
-            errors.iter().any(|error| root.contains(&error.path))
+            emptied.contains(&*root.path)
+                || errors.iter().any(|error| root.contains(&error.path))
                 || bad_files.iter().any(|file| root.contains(file))
         };
         let without_sites = tree
@@ -164,14 +185,35 @@ fn missing_problem(path: &str) -> Problem {
         )
 }
 
+/// Describes a directory that has lost all its files. `expects_sites` is false if it may be missing or empty.
+fn emptied_problem(path: &str, expects_sites: bool) -> Problem {
+    let (state, way_out) = if expects_sites {
+        ("empty", "remove the path from the configuration")
+    } else {
+        ("empty or missing", "put an empty file into the directory")
+    };
+    let remedy = format!(
+        "If the directory has moved, correct the path. If its disk was mounted after Portolan started, restart \
+         Portolan. If the proxy has no sites there any more, {way_out}."
+    );
+    Problem::new(
+        FILE_MISSING,
+        path,
+        format!("{path} is {state}, but had sites."),
+    )
+    .with_detail("They are still served.")
+    .with_remedy(remedy)
+}
+
 /// Describes a path that the server may not read. The command is not recursive, because of the keys beside it.
 fn permission_problem(monitor: &FileMonitor, error: &PathError) -> Problem {
     let user = rustix::process::geteuid().as_raw();
     let path = shell_word(&error.path);
     let title = problems::cause(&monitor.target(), error);
     let remedy = format!(
-        "Let user {user} read it, and enter the directories above it. With the package acl, run this on the host: \
-         sudo setfacl -m u:{user}:rX {path}"
+        "Let user {user} read it, and enter the directories above it. If the proxy creates the file anew for each \
+         change, both must run as one user: set PUID={user} for Nginx Proxy Manager or SWAG, or PORTOLAN_USER for \
+         Portolan. Otherwise, with the package acl, run this on the host: sudo setfacl -m u:{user}:rX {path}"
     );
     Problem::new(FILE_UNREADABLE, &*error.path, title)
         .with_detail("New and changed sites in there are not served.")
@@ -183,6 +225,14 @@ fn no_sites_problem(root: &ConfigRoot, tree: &ConfigTree) -> Problem {
     let is_recognized = |layout: &&Layout| {
         layout.evidence > Evidence::None || tree.files.keys().any(|file| root.contains(file))
     };
+    if root.is_empty {
+        return Problem::new(NO_PROXY_SITES, path, format!("{path} is empty."))
+            .with_detail("Docker creates an empty directory if the source of a mount is missing.")
+            .with_remedy(
+                "Correct the path in PROXY_FILES or proxy-names. If its disk was mounted after \
+                 Portolan started, restart Portolan.",
+            );
+    }
     let Some(layout) = root.layout.as_ref().filter(is_recognized) else {
         let title = format!("{path} has no files of nginx, Caddy or Traefik.");
         return Problem::new(NO_PROXY_SITES, path, title).with_remedy(
@@ -228,6 +278,13 @@ fn omission_problem(cause: &OmissionCause, places: &[&Place]) -> Option<Problem>
     Some(problem.with_detail(format!("The same holds for {}.", listed.join(", "))))
 }
 
+fn variable_remedy(variable: &str) -> String {
+    format!(
+        "Set PROXY_ENV={variable}=VALUE, with the value that the proxy has, which may be empty. If PROXY_ENV has \
+         other variables, add this one after a comma. With Compose, put that into .env, and run docker compose up -d."
+    )
+}
+
 /// Returns the kind, the title and the remedy of the problem at `place`.
 fn describe(cause: &OmissionCause, place: &Place) -> (ProblemKind, String, String) {
     const ADD_RECORD: &str = "If a name is missing, add it with 'portolan record set'.";
@@ -239,10 +296,13 @@ fn describe(cause: &OmissionCause, place: &Place) -> (ProblemKind, String, Strin
     let (kind, title, remedy) = match cause {
         OmissionCause::Variable(variable) => {
             let title = name(&format!("it needs the variable {variable}"));
-            let remedy = format!(
-                "Set PROXY_ENV={variable}=VALUE, with the value that the proxy has, which may be empty. With Compose, put that into .env, and run docker compose up -d."
-            );
-            return (SKIPPED_PROXY_NAMES, title, remedy);
+            return (SKIPPED_PROXY_NAMES, title, variable_remedy(variable));
+        }
+        OmissionCause::LocalDefault(variable) => {
+            let title = name(&format!(
+                "the variable {variable} is not known, and its default is localhost"
+            ));
+            return (DOUBTFUL_FILE, title, variable_remedy(variable));
         }
         OmissionCause::NoDomain => (
             SKIPPED_PROXY_NAMES,
@@ -269,10 +329,20 @@ fn describe(cause: &OmissionCause, place: &Place) -> (ProblemKind, String, Strin
             format!("{place} selects names by an expression, so they cannot be listed."),
             ADD_RECORD,
         ),
+        OmissionCause::StreamMap => (
+            DOUBTFUL_FILE,
+            format!("{place} passes on TLS connections by their names, which are not read."),
+            ADD_RECORD,
+        ),
+        OmissionCause::Include(IncludeFault::BadName) => (
+            SKIPPED_PROXY_NAMES,
+            format!("A file that {place} includes is skipped, because its name is not UTF-8."),
+            "Rename the file.",
+        ),
         OmissionCause::DoubtfulWildcard => (
             DOUBTFUL_FILE,
             format!(
-                "The wildcard at {place} is skipped, because a part of its site is missing or unknown, and may select its names."
+                "The wildcard at {place} is skipped, because a part of its site is missing or unknown, and the rest does not serve its names."
             ),
             "If the proxy serves all these names, add the wildcard with 'portolan record set'.",
         ),
@@ -297,6 +367,15 @@ fn describe(cause: &OmissionCause, place: &Place) -> (ProblemKind, String, Strin
             let title = format!("Reading stops at {place}, because the includes grow too large.");
             let remedy =
                 format!("Nest fewer than {MAX_DEPTH} includes, and repeat them less often.");
+            return (FILE_TOO_LARGE, title, remedy);
+        }
+        OmissionCause::NoMemoryToExpand(limit_mib) => {
+            let title = format!(
+                "There is not enough memory to read on at {place}. The earlier sites stay."
+            );
+            let remedy = format!(
+                "Raise the memory limit of {limit_mib} MiB, or make the files and their includes smaller."
+            );
             return (FILE_TOO_LARGE, title, remedy);
         }
         OmissionCause::NoMemory(limit_mib) => {

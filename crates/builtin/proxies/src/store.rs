@@ -8,16 +8,20 @@
 
 use std::collections::BTreeMap;
 use std::hash::Hasher as _;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use fnv::FnvHasher;
 use portolan_file_watch::{FileTaskError, blocking};
 use portolan_proto::Name;
+use portolan_sites::{Listener, SiteAction};
 use portolan_state::{RecoveryFile, StateDirectory};
-use portolan_table::SitePort;
+use portolan_table::{SitePort, WildcardDepth};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::site::{Place, Proxy, Site};
+use crate::container::ProxyFacts;
+use crate::site::{Place, Proxy, Site, SiteService};
 
 /// The stored sites of one directive.
 #[derive(Debug)]
@@ -30,6 +34,10 @@ pub(crate) struct SiteStore {
     earlier: BTreeMap<Arc<str>, Vec<Site>>,
     /// The sites of each root that have yet to be written.
     unsaved: BTreeMap<Arc<str>, Vec<StoredSite>>,
+    /// The latest facts about the proxy of each root, in their order.
+    facts: Vec<ProxyFacts>,
+    /// Those of them that have yet to be written.
+    unsaved_facts: BTreeMap<Arc<str>, ProxyFacts>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -40,7 +48,17 @@ struct StoredSite {
     line: Option<u32>,
     /// The number of the port, and whether it has TLS.
     port: Option<(u16, bool)>,
+    /// The address, the port and the use of TLS of each listener. Without any, they are unknown.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    listeners: Vec<(IpAddr, Option<u16>, bool)>,
+    /// Whether the name is a wildcard of Traefik with two stars.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    has_two_stars: bool,
 }
+
+/// The extensions of the files with the sites, and with the facts about their proxy.
+const SITES: &str = "sites";
+const FACTS: &str = "proxy";
 
 impl SiteStore {
     /// Reads the stored sites of `roots`.
@@ -51,13 +69,22 @@ impl SiteStore {
     ) -> Result<Self, FileTaskError> {
         blocking(move || {
             let read = |root: &Arc<str>| {
-                let stored = file(&directory, root, &variant).read()?;
+                let stored: Vec<StoredSite> = file(&directory, root, &variant, SITES).read()?;
                 let sites = stored.into_iter().filter_map(|site| site.into_site(root));
                 Some((Arc::clone(root), sites.collect()))
             };
             Self {
                 earlier: roots.iter().filter_map(read).collect(),
                 unsaved: BTreeMap::new(),
+                facts: roots
+                    .iter()
+                    .map(|root| {
+                        file(&directory, root, &variant, FACTS)
+                            .read()
+                            .unwrap_or_default()
+                    })
+                    .collect(),
+                unsaved_facts: BTreeMap::new(),
                 directory,
                 roots,
                 variant,
@@ -85,47 +112,114 @@ impl SiteStore {
         self.earlier.values().flatten()
     }
 
+    /// Returns whether a root has sites from before the start that still count.
+    pub(crate) fn has_earlier_sites(&self, root: &str) -> bool {
+        self.earlier
+            .get(root)
+            .is_some_and(|sites| !sites.is_empty())
+    }
+
+    /// Returns the latest facts about the proxy of each root.
+    pub(crate) fn facts(&self) -> &[ProxyFacts] {
+        &self.facts
+    }
+
+    /// Takes the current facts of each root, which the next [`save`](Self::save) writes if they have changed.
+    pub(crate) fn replace_facts<'f>(&mut self, current: impl Iterator<Item = &'f ProxyFacts>) {
+        for ((root, known), current) in self.roots.iter().zip(&mut self.facts).zip(current) {
+            if known != current && self.directory.path().is_some() {
+                known.clone_from(current);
+                self.unsaved_facts.insert(Arc::clone(root), current.clone());
+            }
+        }
+    }
+
     /// Takes the current sites, which the next [`save`](Self::save) writes.
     pub(crate) fn replace(&mut self, sites: &[Site]) {
         if self.directory.path().is_none() {
             return;
         }
         for root in &self.roots {
-            let of_root = sites.iter().filter(|site| site.root == *root);
+            let of_root = sites
+                .iter()
+                .filter(|site| site.root == *root && !site.is_idle_wildcard());
             self.unsaved
                 .insert(Arc::clone(root), of_root.map(StoredSite::of).collect());
         }
     }
 
-    /// Writes the sites that have changed. Those that cannot be written yet are tried again by the next call.
+    /// Writes what has changed. Whatever cannot be written yet is tried again by the next call.
     pub(crate) async fn save(&mut self) -> Result<(), FileTaskError> {
-        if self.unsaved.is_empty() {
-            return Ok(());
+        let sites = std::mem::take(&mut self.unsaved);
+        self.unsaved = self.write(sites, SITES).await?;
+        let facts = std::mem::take(&mut self.unsaved_facts);
+        self.unsaved_facts = self.write(facts, FACTS).await?;
+        Ok(())
+    }
+
+    /// Writes a value for each of some roots, and returns those that have failed.
+    async fn write<T: Serialize + DeserializeOwned + Send + 'static>(
+        &self,
+        mut values: BTreeMap<Arc<str>, T>,
+        extension: &'static str,
+    ) -> Result<BTreeMap<Arc<str>, T>, FileTaskError> {
+        if values.is_empty() {
+            return Ok(values);
         }
-        let mut unsaved = std::mem::take(&mut self.unsaved);
         let directory = self.directory.clone();
         let variant = self.variant.clone();
-        self.unsaved = blocking(move || {
-            unsaved.retain(|root, sites| file(&directory, root, &variant).write(sites).is_err());
-            unsaved
+        blocking(move || {
+            values.retain(|root, value| {
+                file(&directory, root, &variant, extension)
+                    .write(value)
+                    .is_err()
+            });
+            values
         })
-        .await?;
-        Ok(())
+        .await
     }
 }
 
 impl StoredSite {
     fn of(site: &Site) -> Self {
+        let service = &site.service;
         Self {
             name: site.name.to_string(),
             proxy: site.proxy,
             file: site.place.file.to_string(),
             line: site.place.line,
-            port: site.port.map(|port| (port.number, port.is_https)),
+            port: service.port.map(|port| (port.number, port.is_https)),
+            listeners: service
+                .listeners
+                .iter()
+                .map(|listener| (listener.address, listener.port, listener.is_https))
+                .collect(),
+            has_two_stars: site.proxy == Proxy::Traefik
+                && service.wildcard_depth == WildcardDepth::Any,
         }
     }
 
     fn into_site(self, root: &Arc<str>) -> Option<Site> {
+        let service = SiteService {
+            port: self
+                .port
+                .map(|(number, is_https)| SitePort { number, is_https }),
+            listeners: self
+                .listeners
+                .into_iter()
+                .map(|(address, port, is_https)| Listener {
+                    address,
+                    port,
+                    is_https,
+                })
+                .collect(),
+            action: SiteAction::Serves,
+            wildcard_depth: if self.proxy == Proxy::Nginx || self.has_two_stars {
+                WildcardDepth::Any
+            } else {
+                WildcardDepth::One
+            },
+        };
         Some(Site {
             name: Name::from_host(&self.name).ok()?,
             proxy: self.proxy,
@@ -134,18 +228,21 @@ impl StoredSite {
                 file: self.file.into(),
                 line: self.line,
             },
-            port: self
-                .port
-                .map(|(number, is_https)| SitePort { number, is_https }),
+            service,
         })
     }
 }
 
-fn file(directory: &StateDirectory, root: &str, variant: &str) -> RecoveryFile<Vec<StoredSite>> {
+fn file<T: Serialize + DeserializeOwned>(
+    directory: &StateDirectory,
+    root: &str,
+    variant: &str,
+    extension: &str,
+) -> RecoveryFile<T> {
     let mut hasher = FnvHasher::default();
     hasher.write(root.as_bytes());
     hasher.write(variant.as_bytes());
-    RecoveryFile::new(directory, &format!("{:016x}.sites", hasher.finish()))
+    RecoveryFile::new(directory, &format!("{:016x}.{extension}", hasher.finish()))
 }
 
 #[cfg(test)]
@@ -169,7 +266,7 @@ mod tests {
                     site.name.to_string(),
                     site.proxy,
                     site.place.to_string(),
-                    site.port,
+                    site.service.port,
                 )
             })
             .collect();
@@ -183,5 +280,24 @@ mod tests {
                 Some(HTTPS)
             )]
         );
+    }
+
+    #[tokio::test]
+    async fn the_samples_with_listeners_and_with_a_container_are_read() {
+        let samples =
+            StateDirectory::new(Some(Path::new(env!("CARGO_MANIFEST_DIR")).join("samples")));
+        let store = SiteStore::open(samples, vec!["/srv/swag".into()], String::new())
+            .await
+            .unwrap();
+        let services: Vec<_> = store.earlier_sites().map(|site| &site.service).collect();
+        assert_eq!(*services[0].listeners, [Listener::at_port(8443, true)]);
+        assert_eq!(services[1].wildcard_depth, WildcardDepth::Any);
+
+        let facts = &store.facts()[0];
+        assert_eq!(facts.network.outer_port(8443), 443);
+        assert_eq!(facts.swag_domains(), ["example.org".parse().unwrap()]);
+        let mounts = &facts.container.as_ref().unwrap().mounts;
+        let main_file = mounts.local_path(Path::new("/config/nginx/nginx.conf"));
+        assert_eq!(main_file, Some("/srv/swag/nginx/nginx.conf".into()));
     }
 }

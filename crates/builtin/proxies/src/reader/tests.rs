@@ -213,6 +213,73 @@ async fn a_path_that_is_missing_keeps_its_names_and_is_reported() {
 }
 
 #[tokio::test]
+async fn a_path_that_is_empty_keeps_its_names_also_across_a_restart() {
+    for (file, text) in [
+        ("Caddyfile", CADDY_A),
+        ("a.conf", NGINX_A),
+        ("a.yml", TRAEFIK_A),
+    ] {
+        let fixture = ProxyFixture::new(&[(file, text)]);
+        let emptied = ["file_missing: /proxy is empty, but had sites."];
+        let mut reader = reader_with_store(&fixture);
+        scan(&mut reader).await;
+        reader.save().await.unwrap();
+        fs::remove_file(fixture.path(file)).unwrap();
+        reader.request_search();
+        assert_eq!(scan(&mut reader).await, "a", "{file}");
+        assert_eq!(fixture.problems(), emptied, "{file}");
+
+        drop(reader);
+        let mut reader = reader_with_store(&fixture);
+        assert_eq!(scan(&mut reader).await, "a", "{file}");
+        assert_eq!(fixture.problems(), emptied, "{file}");
+    }
+}
+
+#[tokio::test]
+async fn a_file_of_zeros_keeps_its_names_across_a_restart() {
+    for (file, text) in [
+        ("a.caddy", CADDY_A),
+        ("a.conf", NGINX_A),
+        ("a.yml", TRAEFIK_A),
+    ] {
+        let fixture = ProxyFixture::new(&[(file, text)]);
+        for _ in 0..3 {
+            let mut reader = reader_with_store(&fixture);
+            assert_eq!(scan(&mut reader).await, "a", "{file}");
+            reader.save().await.unwrap();
+            fixture.write(file, &"\0".repeat(text.len()));
+        }
+        let mut reader = reader_with_store(&fixture);
+        scan(&mut reader).await;
+        assert_eq!(reader.broken().len(), 1, "{file}");
+    }
+}
+
+#[tokio::test]
+async fn a_wildcard_of_traefik_has_its_depth_and_needs_a_service() {
+    let text = "http:\n  routers:\n    \
+                one: {rule: Host(`*.one.example.org`)}\n    \
+                any: {rule: Host(`**.any.example.org`)}\n    \
+                idle: {rule: Host(`*.example.org`) || Host(`a.example.org`), service: noop@internal}\n";
+    let fixture = ProxyFixture::new(&[("a.yml", text)]);
+    assert_eq!(fixture.summary().await, "*.any *.one a");
+    let sites = fixture.search().await.sites;
+    assert!(sites[0].is_narrow_wildcard() && !sites[1].is_narrow_wildcard());
+    assert_eq!(sites[1].place.line, Some(4));
+}
+
+#[tokio::test]
+async fn the_static_file_of_traefik_raises_no_problem() {
+    let main =
+        "providers:\n  docker:\n    defaultRule: 'Host(`{{ normalize .Name }}.example.org`)'\n";
+    let fixture = ProxyFixture::new(&[("traefik.yml", main), ("a.yml", TRAEFIK_A)]);
+    let mut reader = fixture.reader();
+    assert_eq!(scan(&mut reader).await, "a");
+    assert_eq!(fixture.problems(), [""; 0]);
+}
+
+#[tokio::test]
 async fn no_other_file_is_opened_while_the_main_file_is_away() {
     let fixture = ProxyFixture::new(&[
         ("Caddyfile", CADDY_A),
@@ -405,7 +472,7 @@ async fn a_name_of_traefik_has_its_line_and_scheme() {
     let sites = fixture.search().await.sites;
     let found: Vec<_> = sites
         .iter()
-        .map(|site| (site.place.line.unwrap(), site.port.unwrap().number))
+        .map(|site| (site.place.line.unwrap(), site.service.port.unwrap().number))
         .collect();
     assert_eq!(found, [(5, 443), (7, 80), (2, 443)]);
 }
