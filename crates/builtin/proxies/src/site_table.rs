@@ -7,6 +7,7 @@ use std::time::Instant;
 use portolan_proto::Name;
 use portolan_table::{RecordSource, TableLayerId};
 
+use crate::decision::{Addresses, ServedSite};
 use crate::site::{Site, link_order};
 use crate::traefik::TRAEFIK_FILE;
 use crate::words;
@@ -21,9 +22,11 @@ pub(crate) struct SiteTable {
     holding: BTreeSet<SourceKey>,
 }
 
-/// The layers of a directive. All exact names are in `any_depth`, so that other members join those of all proxies.
+/// The layers of a directive, for its exact names and for its two kinds of wildcard.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SiteLayers {
+    /// One of the other two. It has the exact names of all proxies, so that other members join them.
+    pub(crate) exact: TableLayerId,
     pub(crate) any_depth: TableLayerId,
     pub(crate) one_label: TableLayerId,
 }
@@ -43,9 +46,16 @@ pub(crate) type SourceKey = (TableLayerId, RecordSource);
 /// The names of one source.
 #[derive(Debug, Default)]
 pub(crate) struct SourceNames {
-    pub(crate) active: Vec<Name>,
+    pub(crate) active: Vec<SiteName>,
     /// The names that it no longer has, each with the end of its hold.
-    pub(crate) held: Vec<(Name, Instant)>,
+    pub(crate) held: Vec<(SiteName, Instant)>,
+}
+
+/// A name with its addresses.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct SiteName {
+    pub(crate) name: Name,
+    pub(crate) addresses: Addresses,
 }
 
 impl SiteTable {
@@ -59,7 +69,11 @@ impl SiteTable {
     }
 
     /// Replaces all sites, and returns the sources that have changed. Missing names are held until `hold_end`.
-    pub(crate) fn replace(&mut self, sites: &[Site], hold_end: Instant) -> BTreeSet<SourceKey> {
+    pub(crate) fn replace(
+        &mut self,
+        sites: &[ServedSite],
+        hold_end: Instant,
+    ) -> BTreeSet<SourceKey> {
         let mut next = self.group(sites);
         let mut changed = self.remove_moved(&next);
         for (key, names) in &mut self.sources {
@@ -80,7 +94,7 @@ impl SiteTable {
 
     /// Removes the sources whose names are now all at another line, and returns them. Holding these would double
     /// the rows of a file whenever a line is inserted at its top.
-    fn remove_moved(&mut self, next: &BTreeMap<SourceKey, Vec<Name>>) -> BTreeSet<SourceKey> {
+    fn remove_moved(&mut self, next: &BTreeMap<SourceKey, Vec<SiteName>>) -> BTreeSet<SourceKey> {
         let identity = |(layer, source): &SourceKey| {
             let source = source.local().filter(|source| !source.id.is_empty())?;
             Some((
@@ -143,36 +157,37 @@ impl SiteTable {
     pub(crate) fn served_names(&self) -> impl Iterator<Item = &Name> {
         self.sources.values().flat_map(|names| {
             let held = names.held.iter().map(|(name, _)| name);
-            names.active.iter().chain(held)
+            names.active.iter().chain(held).map(|served| &served.name)
         })
     }
 
-    pub(crate) fn keys(&self) -> impl Iterator<Item = &SourceKey> {
-        self.sources.keys()
+    /// Returns whether a name lacks an address.
+    pub(crate) fn lacks_address(&self) -> bool {
+        self.sources
+            .values()
+            .flat_map(|names| &names.active)
+            .any(|served| served.addresses.is_empty())
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
-        self.sources.is_empty()
-    }
-
-    fn group(&self, sites: &[Site]) -> BTreeMap<SourceKey, Vec<Name>> {
+    fn group(&self, sites: &[ServedSite]) -> BTreeMap<SourceKey, Vec<SiteName>> {
         let mut sources = BTreeMap::<_, Vec<_>>::new();
-        let mut add = |site: &Site, source| {
-            let key = (self.layer(site), source);
+        let mut add = |served: &ServedSite, source| {
+            let key = (self.layer(&served.site), source);
             let names = sources.entry(key).or_insert_with(|| Vec::with_capacity(1));
-            names.push(site.name.clone());
+            names.push(SiteName {
+                name: served.site.name.clone(),
+                addresses: Arc::clone(&served.addresses),
+            });
         };
         if self.grouping == SiteGrouping::ByTraefikFile {
-            for site in sites {
-                add(
-                    site,
-                    RecordSource::file(&TRAEFIK_FILE, Arc::clone(&site.place.file)),
-                );
+            for served in sites {
+                let file = Arc::clone(&served.site.place.file);
+                add(served, RecordSource::file(&TRAEFIK_FILE, file));
             }
             return sources;
         }
-        for site in self.best_sites(sites) {
-            add(site, words::source_of(site));
+        for served in best_sites(sites) {
+            add(served, words::source_of(&served.site));
         }
         sources
             .into_iter()
@@ -180,30 +195,10 @@ impl SiteTable {
             .collect()
     }
 
-    /// Returns one site for each name, in their order.
-    fn best_sites<'s>(&self, sites: &'s [Site]) -> impl Iterator<Item = &'s Site> {
-        // The wildcards of different proxies differ, although they are written alike.
-        let key = |site: &'s Site| {
-            (
-                &site.name,
-                site.name.is_wildcard().then(|| self.layer(site)),
-            )
-        };
-        let mut best = HashMap::new();
-        for site in sites {
-            let known = best.entry(key(site)).or_insert(site);
-            if link_order(site.port) < link_order(known.port) {
-                *known = site;
-            }
-        }
-        sites.iter().filter(move |site| {
-            best.get(&key(site))
-                .is_some_and(|best| std::ptr::eq(*best, *site))
-        })
-    }
-
     fn layer(&self, site: &Site) -> TableLayerId {
-        if site.is_narrow_wildcard() {
+        if !site.name.is_wildcard() {
+            self.layers.exact
+        } else if site.is_narrow_wildcard() {
             self.layers.one_label
         } else {
             self.layers.any_depth
@@ -213,18 +208,33 @@ impl SiteTable {
 
 impl SourceNames {
     /// Replaces the active names, and holds those that are gone until `end`.
-    fn replace(&mut self, active: Vec<Name>, end: Instant) {
+    fn replace(&mut self, active: Vec<SiteName>, end: Instant) {
         let before = std::mem::replace(&mut self.active, active);
         self.held.extend(before.into_iter().map(|name| (name, end)));
-        let active: BTreeSet<_> = self.active.iter().collect();
-        self.held.retain(|(name, _)| !active.contains(name));
+        let active: BTreeSet<_> = self.active.iter().map(|served| &served.name).collect();
+        self.held.retain(|(held, _)| !active.contains(&held.name));
     }
 }
 
+/// Returns the site with the best link for each name, in their order.
+fn best_sites(sites: &[ServedSite]) -> impl Iterator<Item = &ServedSite> {
+    let mut best = HashMap::new();
+    for served in sites {
+        let known = best.entry(served.site.name_key()).or_insert(served);
+        if link_order(served.site.service.port) < link_order(known.site.service.port) {
+            *known = served;
+        }
+    }
+    sites.iter().filter(move |served| {
+        best.get(&served.site.name_key())
+            .is_some_and(|best| std::ptr::eq(*best, *served))
+    })
+}
+
 /// Gives the source of a line its first name as its ID, by which the cluster recognizes it at another line.
-fn with_id(mut source: RecordSource, names: &[Name]) -> RecordSource {
+fn with_id(mut source: RecordSource, names: &[SiteName]) -> RecordSource {
     if let (RecordSource::Local(local), Some(first)) = (&mut source, names.first()) {
-        local.id = first.to_string().into();
+        local.id = first.name.to_string().into();
     }
     source
 }
@@ -234,7 +244,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::site::{HTTP, HTTPS, Place, Proxy};
+    use crate::site::{HTTP, HTTPS, Place, Proxy, SiteService};
 
     const HOLD: Duration = Duration::from_secs(5);
 
@@ -271,33 +281,43 @@ mod tests {
     #[test]
     fn a_name_belongs_to_the_line_with_the_best_link() {
         let mut table = table();
-        let with_tls = Site {
-            port: Some(HTTPS),
-            ..site("a.example", 9)
-        };
+        let mut with_tls = site("a.example", 9);
+        with_tls.site.service.port = Some(HTTPS);
         table.replace(
             &[site("a.example", 1), with_tls],
             portolan_runtime::clock::now(),
         );
-        let sources: Vec<_> = table.keys().map(|(_, source)| source.to_string()).collect();
+        let sources: Vec<_> = table
+            .sources
+            .keys()
+            .map(|(_, source)| source.to_string())
+            .collect();
         assert_eq!(sources, ["nginx site a.conf:9 (https, port 443)"]);
     }
 
     fn table() -> SiteTable {
         let layers = SiteLayers {
+            exact: TableLayerId(1),
             any_depth: TableLayerId(1),
             one_label: TableLayerId(2),
         };
         SiteTable::new(layers, SiteGrouping::ByLine)
     }
 
-    fn site(name: &str, line: u32) -> Site {
-        Site {
+    fn site(name: &str, line: u32) -> ServedSite {
+        let site = Site {
             name: name.parse().unwrap(),
             proxy: Proxy::Nginx,
             root: "/".into(),
             place: Place::new(&"a.conf".into(), line),
-            port: Some(HTTP),
+            service: SiteService {
+                port: Some(HTTP),
+                ..SiteService::default()
+            },
+        };
+        ServedSite {
+            site,
+            addresses: Arc::default(),
         }
     }
 

@@ -14,8 +14,9 @@ use portolan_file_watch::paths::{DirectoryScanMode, FileSelectionRules};
 use portolan_file_watch::{FileMonitorConfig, path_texts};
 use portolan_host_network::HostAddressConsumer;
 use portolan_proto::Name;
+use portolan_sites::AddressPolicy;
 use portolan_source::{
-    GroupStatus, LayerRole, LookupSettings, NameSource, SourceContext, SourceEffects,
+    GroupStatus, LayerRole, LeftOutSite, LookupSettings, NameSource, SourceContext, SourceEffects,
     SourceInspector, SourceLayer, SourceServices, StartedSource,
 };
 use portolan_table::{LoadPolicy, SourceKind, SourceLoad, WildcardDepth};
@@ -24,7 +25,7 @@ use tokio::sync::watch;
 use crate::directive::{FORM, PATHS_VARIABLE, ProxyNames, setup};
 use crate::reader::ReaderSettings;
 use crate::site_table::{SiteGrouping, SiteLayers};
-use crate::task::{ProxyTask, ProxyTaskHandle, ProxyTaskSettings};
+use crate::task::{ProxyTask, ProxyTaskHandle, ProxyTaskSettings, SiteAddresses};
 use crate::words::{CADDY_SITE, NGINX_SITE, PROXY_PATH, TRAEFIK_SITE};
 use crate::{MAX_FILES, traefik};
 
@@ -108,6 +109,7 @@ impl NameSource for ProxyNames {
         SourceEffects {
             host,
             follows_containers: source.address.is_none(),
+            has_sites: true,
             stores_names: true,
             public_address_use: is_public.then_some(&source.position),
             ..SourceEffects::default()
@@ -139,9 +141,11 @@ impl NameSource for ProxyNames {
         let settings = ProxyTaskSettings {
             reader: ReaderSettings {
                 state_directory: Some(context.services.state_directory.clone()),
+                containers: Some(context.services.proxies.clone()),
                 ..self.reader_settings()
             },
             layers: SiteLayers {
+                exact: any_depth,
                 any_depth,
                 one_label,
             },
@@ -150,13 +154,18 @@ impl NameSource for ProxyNames {
             ttl: self.ttl.unwrap_or(DEFAULT_TTL),
             awaits_public_address: !host.public.is_empty(),
         };
-        let addresses = match &self.address {
+        let usual = match &self.address {
             // These are not meant to be addresses of this host, so that is not checked.
             Some(own) if !own.detect && own.public.is_empty() => {
                 watch::channel(own.addresses.clone()).1
             }
             _ => ADDRESS_CONSUMER.follow(&host, &context.host()),
         };
+        let policy = match self.address {
+            Some(_) => AddressPolicy::of_proxy(&host, context.exports_names),
+            None => AddressPolicy::of_host(&host, context.exports_names),
+        };
+        let addresses = SiteAddresses::new(usual, policy, context.services);
         let task = ProxyTask::spawn(settings, addresses, context.batches(), &context.tasks);
         let load = SourceLoad {
             subject: "the proxy's files".into(),
@@ -199,7 +208,8 @@ impl ProxyNames {
             variables: self.variables.clone(),
             variable_remedy: "Add the variable to PROXY_ENV, with = and the value that the proxy has.",
             domains: self.domains.clone(),
-            serves_localhost: false,
+            containers: None,
+            serves_every_rule: false,
             expects_sites: true,
             metrics: None,
             state_directory: None,
@@ -220,5 +230,9 @@ impl SourceInspector for ProxyInspector {
             GroupStatus::new(&PROXY_PATH, path.as_str().into(), problem)
         };
         self.paths.iter().map(status).collect()
+    }
+
+    fn left_out_sites(&self) -> Arc<[LeftOutSite]> {
+        Arc::clone(&self.task.left_out.borrow())
     }
 }

@@ -9,16 +9,17 @@ use std::time::Duration;
 use anyhow::Context as _;
 use portolan_file_watch::{FileTaskError, problems};
 use portolan_memory::GrowthBudget;
-use portolan_proto::Name;
 use portolan_runtime::{Tasks, clock};
-use portolan_source::RowSender;
+use portolan_sites::{AddressPolicy, ProxyHost};
+use portolan_source::{LeftOutSite, RowSender, SourceServices};
 use portolan_table::{HoldReason, LoadState, RecordChangeBatch, RecordRow, SourceRecordsUpdate};
 use tokio::sync::{mpsc, watch};
 use tracing::info;
 
+use crate::decision::DecidedSites;
 use crate::reader::{ProxyReader, ReaderSettings};
-use crate::site_table::{SiteGrouping, SiteLayers, SiteTable, SourceKey};
-use crate::tree::NAME_BYTES;
+use crate::site_table::{SiteGrouping, SiteLayers, SiteName, SiteTable, SourceKey};
+use crate::tree::{NAME_BYTES, SiteSearch};
 
 /// The settings of a [`ProxyTask`].
 #[derive(Debug)]
@@ -33,6 +34,16 @@ pub(crate) struct ProxyTaskSettings {
     pub(crate) awaits_public_address: bool,
 }
 
+/// The current addresses from which the sites get theirs.
+#[derive(Debug)]
+pub(crate) struct SiteAddresses {
+    /// The addresses that names point to by default.
+    pub(crate) usual: watch::Receiver<Vec<IpAddr>>,
+    /// The detected and the second addresses of this host.
+    pub(crate) own: [watch::Receiver<Vec<IpAddr>>; 2],
+    pub(crate) policy: AddressPolicy,
+}
+
 /// The state of a running [`ProxyTask`].
 #[derive(Clone, Debug)]
 pub(crate) struct ProxyTaskHandle {
@@ -40,6 +51,8 @@ pub(crate) struct ProxyTaskHandle {
     pub(crate) state: watch::Receiver<LoadState>,
     /// The files that cannot be parsed.
     pub(crate) broken: watch::Receiver<BTreeSet<Arc<str>>>,
+    /// The sites to which a rule gives no name.
+    pub(crate) left_out: watch::Receiver<Arc<[LeftOutSite]>>,
     name_count: Arc<AtomicUsize>,
 }
 
@@ -50,12 +63,40 @@ pub(crate) struct ProxyTask {
     table: SiteTable,
     rows: RowSender,
     broken: watch::Sender<BTreeSet<Arc<str>>>,
+    left_out: watch::Sender<Arc<[LeftOutSite]>>,
     name_count: Arc<AtomicUsize>,
-    /// The addresses that all names point to.
-    addresses: watch::Receiver<Vec<IpAddr>>,
+    addresses: SiteAddresses,
     hold: Duration,
     ttl: u32,
     awaits_public_address: bool,
+}
+
+impl SiteAddresses {
+    pub(crate) fn new(
+        usual: watch::Receiver<Vec<IpAddr>>,
+        policy: AddressPolicy,
+        services: &SourceServices,
+    ) -> Self {
+        Self {
+            usual,
+            own: [
+                services.detected_addresses.clone(),
+                services.second_addresses.clone(),
+            ],
+            policy,
+        }
+    }
+
+    /// Waits until some of the addresses differ from those that were last used. Cancel safe.
+    async fn changed(&mut self) {
+        let [detected, second] = &mut self.own;
+        tokio::select! {
+            Ok(()) = self.usual.changed() => {}
+            Ok(()) = detected.changed() => {}
+            Ok(()) = second.changed() => {}
+            else => std::future::pending().await,
+        }
+    }
 }
 
 impl ProxyTaskHandle {
@@ -74,16 +115,16 @@ impl ProxyTask {
     /// caller then.
     pub(crate) fn spawn(
         settings: ProxyTaskSettings,
-        mut addresses: watch::Receiver<Vec<IpAddr>>,
+        addresses: SiteAddresses,
         batches: mpsc::Sender<RecordChangeBatch>,
         tasks: &Tasks,
     ) -> ProxyTaskHandle {
-        addresses.mark_unchanged();
         let task = Self {
             reader: ProxyReader::new(settings.reader),
             table: SiteTable::new(settings.layers, settings.grouping),
             rows: RowSender::new(batches),
             broken: watch::Sender::default(),
+            left_out: watch::Sender::default(),
             name_count: Arc::default(),
             addresses,
             hold: settings.hold,
@@ -93,6 +134,7 @@ impl ProxyTask {
         let handle = ProxyTaskHandle {
             state: task.rows.state(),
             broken: task.broken.subscribe(),
+            left_out: task.left_out.subscribe(),
             name_count: Arc::clone(&task.name_count),
         };
         let target = task.reader.monitor().target();
@@ -104,64 +146,76 @@ impl ProxyTask {
     /// Scans the files repeatedly, and returns the reason for stopping.
     async fn run(mut self) -> FileTaskError {
         let target = self.reader.monitor().target();
-        let mut changed = BTreeSet::new();
         loop {
-            let round = self.scan_and_publish(changed);
+            let round = self.scan_and_publish();
             if let Err(error) = problems::while_loading(&target, problems::SLOW_RELOAD, round).await
             {
                 return error;
             }
-            changed = tokio::select! {
-                () = self.reader.wait_for_change() => BTreeSet::new(),
-                () = clock::sleep_until(self.table.next_expiry()) => BTreeSet::new(),
-                Ok(()) = self.addresses.changed() => self.table.keys().cloned().collect(),
-            };
+            tokio::select! {
+                () = self.reader.wait_for_change() => {}
+                () = clock::sleep_until(self.table.next_expiry()) => {}
+                () = self.addresses.changed() => self.reader.request_search(),
+            }
         }
     }
 
-    /// Scans the files once, and sends the sources that this changes along with `changed`.
-    async fn scan_and_publish(
-        &mut self,
-        mut changed: BTreeSet<SourceKey>,
-    ) -> Result<(), FileTaskError> {
-        if let Some(search) = self.reader.scan(self.table.served_names()).await? {
-            self.name_count.store(search.name_count, Ordering::Relaxed);
-            let hold = if search.lacks_room_for_hold {
-                Duration::ZERO
-            } else {
-                self.hold
-            };
-            let mut replaced = self.table.replace(&search.sites, clock::now() + hold);
-            if !replaced.is_empty() || self.rows.is_fresh() {
-                let monitor = self.reader.monitor();
-                info!(
-                    plugin = monitor.target().plugin,
-                    files = monitor.loaded_count(),
-                    names = search.name_count,
-                    "proxy's files loaded"
-                );
-            }
-            changed.append(&mut replaced);
-        }
+    /// Scans the files once, and sends the sources that this changes.
+    async fn scan_and_publish(&mut self) -> Result<(), FileTaskError> {
+        let mut changed = match self.reader.scan(self.table.served_names()).await? {
+            Some(search) => self.replace_sites(search),
+            None => BTreeSet::new(),
+        };
         changed.append(&mut self.table.expire(clock::now()));
         self.broken.send_replace(self.reader.broken().clone());
 
-        let addresses = self.addresses.borrow().clone();
-        let changes = changed
-            .into_iter()
-            .map(|key| self.update(key, &addresses))
-            .collect();
+        let changes = changed.into_iter().map(|key| self.update(key)).collect();
         self.rows
-            .send(changes, self.load_state(&addresses))
+            .send(changes, self.load_state())
             .await
             .map_err(|_| FileTaskError::NoReceiver)?;
         self.reader.watch().await;
         self.reader.save().await
     }
 
-    fn load_state(&self, addresses: &[IpAddr]) -> LoadState {
-        let lacks_address =
-            addresses.is_empty() && !self.awaits_public_address && !self.table.is_empty();
+    /// Applies the rules to the sites of a search, and returns the sources that have changed.
+    fn replace_sites(&mut self, search: SiteSearch) -> BTreeSet<SourceKey> {
+        self.name_count.store(search.name_count, Ordering::Relaxed);
+        let usual = self.addresses.usual.borrow_and_update().clone();
+        let own: Vec<_> = self
+            .addresses
+            .own
+            .iter_mut()
+            .flat_map(|own| own.borrow_and_update().clone())
+            .collect();
+        let host = ProxyHost {
+            usual: &usual,
+            own: &own,
+            policy: &self.addresses.policy,
+        };
+        let decided = DecidedSites::new(search.sites, |root| self.reader.network(root), &host);
+        self.left_out.send_replace(decided.left_out.into());
+
+        let hold = if search.lacks_room_for_hold {
+            Duration::ZERO
+        } else {
+            self.hold
+        };
+        let changed = self.table.replace(&decided.served, clock::now() + hold);
+        if !changed.is_empty() || self.rows.is_fresh() {
+            let monitor = self.reader.monitor();
+            info!(
+                plugin = monitor.target().plugin,
+                files = monitor.loaded_count(),
+                names = search.name_count,
+                "proxy's files loaded"
+            );
+        }
+        changed
+    }
+
+    fn load_state(&self) -> LoadState {
+        let lacks_address = !self.awaits_public_address && self.table.lacks_address();
         if lacks_address || !self.reader.has_read_required() {
             LoadState::Partial
         } else if self.reader.monitor().has_read_all() {
@@ -172,17 +226,17 @@ impl ProxyTask {
     }
 
     /// Returns all rows of a source.
-    fn update(&self, key: SourceKey, addresses: &[IpAddr]) -> SourceRecordsUpdate {
+    fn update(&self, key: SourceKey) -> SourceRecordsUpdate {
         let mut rows = Vec::new();
         if let Some(names) = self.table.names(&key) {
-            for name in &names.active {
-                rows.extend(self.address_rows(name, addresses));
-                if addresses.is_empty() && self.awaits_public_address {
-                    rows.push(RecordRow::placeholder(name.clone()));
+            for served in &names.active {
+                rows.extend(self.address_rows(served));
+                if served.addresses.is_empty() && self.awaits_public_address {
+                    rows.push(RecordRow::placeholder(served.name.clone()));
                 }
             }
-            for (name, _) in &names.held {
-                let held = self.address_rows(name, addresses);
+            for (served, _) in &names.held {
+                let held = self.address_rows(served);
                 rows.extend(held.map(|row| row.held(HoldReason::Removed)));
             }
         }
@@ -194,9 +248,9 @@ impl ProxyTask {
         }
     }
 
-    fn address_rows(&self, name: &Name, addresses: &[IpAddr]) -> impl Iterator<Item = RecordRow> {
-        addresses.iter().map(|&address| RecordRow {
-            owner: name.clone(),
+    fn address_rows(&self, served: &SiteName) -> impl Iterator<Item = RecordRow> {
+        served.addresses.iter().map(|&address| RecordRow {
+            owner: served.name.clone(),
             rdata: address.into(),
             ttl: self.ttl,
         })

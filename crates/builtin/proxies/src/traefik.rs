@@ -12,6 +12,7 @@ mod report;
 mod router;
 mod routers;
 mod source;
+mod text;
 mod words;
 
 pub use directive::TraefikExternals;

@@ -52,7 +52,7 @@ pub(crate) fn source_of(site: &Site) -> RecordSource {
         Proxy::Traefik => &TRAEFIK_SITE,
     };
     let place = &site.place;
-    let name = match site.port {
+    let name = match site.service.port {
         Some(port) if port.is_https => format!("{place} (https, port {})", port.number),
         Some(port) => format!("{place} (http, port {})", port.number),
         None => place.to_string(),
@@ -98,7 +98,7 @@ fn phrase(proxy: Proxy, details: &SourceDetails) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::site::{HTTP, HTTPS, Place};
+    use crate::site::{HTTP, HTTPS, Place, SiteService};
 
     #[test]
     fn the_name_of_a_source_gives_back_its_file_line_and_port() {
@@ -115,7 +115,10 @@ mod tests {
                     file: file.into(),
                     line,
                 },
-                port,
+                service: SiteService {
+                    port,
+                    ..SiteService::default()
+                },
             };
             let details = details(source_of(&site).local().unwrap());
             assert_eq!(details.file(), file);

@@ -27,7 +27,9 @@ impl<'a> WordLines<'a> {
     pub(super) fn find(&self, name: &Name, router: &str) -> Option<u32> {
         let name = name.to_string();
         let toml_table = format!("http.routers.{router}");
-        [name.trim_end_matches('.'), &toml_table, router]
+        let name = name.trim_end_matches('.');
+        let with_two_stars = format!("*{name}");
+        [name, &with_two_stars, &toml_table, router]
             .into_iter()
             .find_map(|word| self.0.get(word).copied())
     }

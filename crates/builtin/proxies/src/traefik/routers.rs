@@ -1,18 +1,23 @@
 //! Extracts the host names from the routers of one Traefik file.
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::rc::Rc;
 
 use portolan_gotemplate::{Template, TemplateError, UnresolvedValue, UnresolvedValues, is_marker};
 use portolan_memory::NotEnoughMemory;
 use portolan_proto::Name;
-use portolan_table::SitePort;
+use portolan_sites::SiteAction;
+use portolan_table::{SitePort, WildcardDepth};
 use portolan_text::toml::{TomlSizeError, check_size};
-use portolan_traefik_rule::{HTTPS_ENTRY_POINTS, InvalidHostName, RouterRule, RuleError};
+use portolan_traefik_rule::{
+    HTTPS_ENTRY_POINTS, InvalidHostName, NO_SERVICE, RouterRule, RuleError,
+};
 use portolan_yaml::{NodeId, YamlDocument, YamlError, YamlTooComplexError};
 
 use super::lines::WordLines;
+use super::text::{is_static_configuration, variables_of_rules};
 use crate::environment::EnvVariables;
 use crate::site::{HTTP, HTTPS, link_order};
 
@@ -23,6 +28,8 @@ pub(crate) struct ParsedTraefikRouters {
     pub(crate) names: Vec<RoutedName>,
     /// The unset variables, with the number of routers skipped because of each.
     pub(crate) missing_variables: BTreeMap<String, usize>,
+    /// The variables without a value on which rules depend, even if they have a default.
+    pub(crate) wanted_variables: BTreeSet<String>,
     /// The unsupported template functions, with the number of routers skipped because of each.
     pub(crate) unknown_functions: BTreeMap<String, usize>,
     /// The first [`MAX_REPORTED`] skipped routers for each unset variable and unsupported function.
@@ -42,8 +49,16 @@ pub(crate) struct ParsedTraefikRouters {
 pub(crate) struct RoutedName {
     pub(crate) name: Name,
     pub(crate) line: Option<u32>,
+    pub(crate) wildcard_depth: WildcardDepth,
+    pub(crate) route: Route,
+}
+
+/// The properties of a router apart from its rule.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Route {
     /// The probable port for browsers, unless the router is one for TCP.
     pub(crate) port: Option<SitePort>,
+    pub(crate) action: SiteAction,
 }
 
 /// A Traefik router that was skipped, wholly or in part.
@@ -96,6 +111,19 @@ pub(crate) enum TraefikFileError {
     },
 }
 
+impl Route {
+    /// Creates the route of a router in one of the [`SECTIONS`].
+    fn new(section: &str, has_tls: bool, service: Option<&str>) -> Self {
+        Self {
+            port: (section == "http").then_some(if has_tls { HTTPS } else { HTTP }),
+            action: match service {
+                Some(NO_SERVICE) => SiteAction::Rejects,
+                _ => SiteAction::Serves,
+            },
+        }
+    }
+}
+
 impl TraefikFileError {
     /// Returns the cause if it is a lack of memory, and so no fault of the file.
     pub(crate) fn memory_refusal(&self) -> Option<NotEnoughMemory> {
@@ -127,14 +155,28 @@ pub(crate) fn parse_for(
     let text = str::from_utf8(text).map_err(|error| TraefikFileError::NotUtf8 {
         line: line_at(text, error.valid_up_to()),
     })?;
+    if is_static_configuration(text) {
+        return Ok(ParsedTraefikRouters::default());
+    }
     // This is the only data that Traefik passes to its templates.
     let data = false.into();
-    let env = |name: &str| variables.get(name).cloned();
+    let unset = RefCell::new(BTreeSet::new());
+    let env = |name: &str| {
+        let value = variables.get(name).cloned();
+        if value.is_none() {
+            unset.borrow_mut().insert(name.to_owned());
+        }
+        value
+    };
     let rendered = Template::parse(text)?.render(&data, &env)?;
+    let wanted_variables = variables_of_rules(text, &unset.borrow());
     let lines = WordLines::new(text);
     let text = without_lone_gaps(&rendered.text);
     let mut reader = TraefikRouterCollector {
-        parsed: ParsedTraefikRouters::default(),
+        parsed: ParsedTraefikRouters {
+            wanted_variables,
+            ..ParsedTraefikRouters::default()
+        },
         gaps: &rendered.gaps,
         lines,
         seen: HashMap::new(),
@@ -163,8 +205,8 @@ struct TraefikRouterCollector<'g> {
     /// The parts of the template that could not be rendered.
     gaps: &'g UnresolvedValues,
     lines: WordLines<'g>,
-    /// The index of each name in `parsed`.
-    seen: HashMap<Name, usize>,
+    /// The index in `parsed` of each name, and whether it is a wildcard for any number of labels.
+    seen: HashMap<(Name, bool), usize>,
     rules: HashSet<String>,
     /// The outcome of each text of a rule, by its [`RuleKey`]. Thousands of aliases may share one.
     outcomes: HashMap<RuleKey, Rc<RuleOutcome<'g>>>,
@@ -174,8 +216,8 @@ struct TraefikRouterCollector<'g> {
     sought: Option<&'g Name>,
 }
 
-/// The place of a rule's text in the parsed document, and the port of a router that has it.
-type RuleKey = (*const str, Option<u16>);
+/// The place of a rule's text in the parsed document, the port of a router that has it, and whether that serves.
+type RuleKey = (*const str, Option<u16>, bool);
 
 /// What remains to be done for each router, once the names of its rule have been collected.
 enum RuleOutcome<'g> {
@@ -186,10 +228,14 @@ enum RuleOutcome<'g> {
 
 impl<'g> TraefikRouterCollector<'g> {
     /// Collects the names or the errors of a router.
-    fn router(&mut self, router: &str, rule: &str, port: Option<SitePort>) {
-        let key = (std::ptr::from_ref(rule), port.map(|port| port.number));
+    fn router(&mut self, router: &str, rule: &str, route: Route) {
+        let key = (
+            std::ptr::from_ref(rule),
+            route.port.map(|port| port.number),
+            route.action == SiteAction::Serves,
+        );
         let known = self.outcomes.get(&key).cloned();
-        let outcome = known.unwrap_or_else(|| Rc::new(self.collect_names(router, rule, port)));
+        let outcome = known.unwrap_or_else(|| Rc::new(self.collect_names(router, rule, route)));
         match &*outcome {
             RuleOutcome::Gap(gap) => self.skip(router, gap),
             RuleOutcome::Errors(errors) => {
@@ -204,12 +250,7 @@ impl<'g> TraefikRouterCollector<'g> {
     }
 
     /// Parses a rule, and adds its names.
-    fn collect_names(
-        &mut self,
-        router: &str,
-        rule: &str,
-        port: Option<SitePort>,
-    ) -> RuleOutcome<'g> {
+    fn collect_names(&mut self, router: &str, rule: &str, route: Route) -> RuleOutcome<'g> {
         self.rules.insert(rule.to_owned());
         if let Some(gap) = self.gaps.first_in(rule) {
             return RuleOutcome::Gap(gap);
@@ -219,11 +260,13 @@ impl<'g> TraefikRouterCollector<'g> {
             Err(error) => return RuleOutcome::Errors(vec![error.into()]),
         };
         self.parsed.has_pattern |= rule.has_pattern;
+        let deep_wildcards: HashSet<_> = rule.deep_wildcards.into_iter().collect();
         for name in rule.names {
             if self.sought == Some(&name) {
                 self.parsed.found.get_or_insert_with(|| excerpt(router));
             }
-            self.add_name(name, router, port);
+            let is_deep = deep_wildcards.contains(&name);
+            self.add_name(name, is_deep, router, route);
         }
         RuleOutcome::Errors(
             rule.bad_names
@@ -243,6 +286,9 @@ impl<'g> TraefikRouterCollector<'g> {
                 self.parsed.unknown_functions.entry(excerpt(function))
             }
         };
+        if let UnresolvedValue::Unset(variable) = gap {
+            self.parsed.wanted_variables.insert(variable.to_string());
+        }
         let named = self
             .parsed
             .skipped_routers
@@ -255,18 +301,28 @@ impl<'g> TraefikRouterCollector<'g> {
         self.parsed.bad_count += 1;
     }
 
-    fn add_name(&mut self, name: Name, router: &str, port: Option<SitePort>) {
+    fn add_name(&mut self, name: Name, is_deep: bool, router: &str, route: Route) {
         let names = &mut self.parsed.names;
-        let index = *self.seen.entry(name.clone()).or_insert(names.len());
-        match names.get_mut(index) {
-            Some(known) => {
-                known.port = std::cmp::min_by_key(known.port, port, |port| link_order(*port));
-            }
-            None => {
-                let line = self.lines.find(&name, router);
-                names.push(RoutedName { name, line, port });
-            }
+        let index = *self
+            .seen
+            .entry((name.clone(), is_deep))
+            .or_insert(names.len());
+        if let Some(known) = names.get_mut(index) {
+            let order =
+                |route: &Route| (route.action != SiteAction::Serves, link_order(route.port));
+            known.route = std::cmp::min_by_key(known.route, route, order);
+            return;
         }
+        names.push(RoutedName {
+            line: self.lines.find(&name, router),
+            name,
+            wildcard_depth: if is_deep {
+                WildcardDepth::Any
+            } else {
+                WildcardDepth::One
+            },
+            route,
+        });
     }
 
     /// Reports a router that is misplaced at or below the top-level `key`, where Traefik does not
@@ -314,7 +370,11 @@ fn read_yaml(
         for (name, router) in document.entries(routers)? {
             let rule = document.value(router, "rule")?;
             if let Some(rule) = rule.and_then(|rule| document.text(rule)) {
-                reader.router(name, rule, port(protocol, has_yaml_tls(document, router)));
+                let service = document
+                    .value(router, "service")?
+                    .and_then(|service| document.text(service));
+                let route = Route::new(protocol, has_yaml_tls(document, router), service);
+                reader.router(name, rule, route);
             }
         }
     }
@@ -364,8 +424,13 @@ fn read_toml(text: &str, reader: &mut TraefikRouterCollector<'_>) -> Result<(), 
         let section = get_ignore_case(&root, protocol).and_then(toml::Value::as_table);
         let routers = section.and_then(|section| get_ignore_case(section, "routers")?.as_table());
         for (name, router) in routers.into_iter().flatten() {
-            if let Some(rule) = toml_rule(router) {
-                reader.router(name, rule, port(protocol, has_toml_tls(router)));
+            if let Some(rule) = toml_text(router, "rule") {
+                let service = toml_text(router, "service");
+                reader.router(
+                    name,
+                    rule,
+                    Route::new(protocol, has_toml_tls(router), service),
+                );
             }
         }
     }
@@ -375,7 +440,7 @@ fn read_toml(text: &str, reader: &mut TraefikRouterCollector<'_>) -> Result<(), 
             _ => vec![(key, value)],
         };
         for (name, router) in routers {
-            if let Some(rule) = toml_rule(router) {
+            if let Some(rule) = toml_text(router, "rule") {
                 reader.misplaced(key, name, rule);
             }
         }
@@ -383,8 +448,8 @@ fn read_toml(text: &str, reader: &mut TraefikRouterCollector<'_>) -> Result<(), 
     Ok(())
 }
 
-fn toml_rule(router: &toml::Value) -> Option<&str> {
-    get_ignore_case(router.as_table()?, "rule")?.as_str()
+fn toml_text<'t>(router: &'t toml::Value, key: &str) -> Option<&'t str> {
+    get_ignore_case(router.as_table()?, key)?.as_str()
 }
 
 fn has_toml_tls(router: &toml::Value) -> bool {
@@ -396,11 +461,6 @@ fn has_toml_tls(router: &toml::Value) -> bool {
             .flatten()
             .filter_map(toml::Value::as_str)
             .any(|entry_point| HTTPS_ENTRY_POINTS.contains(&entry_point))
-}
-
-/// Returns the probable port of a router in one of the [`SECTIONS`].
-fn port(section: &str, has_tls: bool) -> Option<SitePort> {
-    (section == "http").then_some(if has_tls { HTTPS } else { HTTP })
 }
 
 /// Returns whether a key is `routers`, or a dotted form such as `http.routers`.

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_corefile::form::{ArgumentListKind, DirectiveSyntax};
+use portolan_corefile::host_ip::HostAddresses;
 use portolan_corefile::position::Located;
 use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::token::RawDirective;
@@ -13,12 +14,13 @@ use portolan_file_watch::{FileMonitorConfig, path_texts};
 use portolan_host_network::HostAddressConsumer;
 use portolan_proto::{Name, Rtype};
 use portolan_server::LookupLog;
+use portolan_sites::AddressPolicy;
 use portolan_source::{
     FileSearch, GroupStatus, LayerRole, LookupSettings, NameMention, NameSource, SourceContext,
     SourceEffects, SourceInspector, SourceLayer, SourceServices, SourceUsage, StartedSource,
 };
 use portolan_table::{
-    LoadPolicy, RecordSource, SourceDetails, SourceKind, SourceLoad, TableLayerId, WildcardDepth,
+    LoadPolicy, RecordSource, SourceDetails, SourceKind, SourceLoad, WildcardDepth,
 };
 
 use super::directive::{FORM, setup};
@@ -31,7 +33,7 @@ use crate::environment::process_variables;
 use crate::reader::ReaderSettings;
 use crate::site::Proxy;
 use crate::site_table::{SiteGrouping, SiteLayers};
-use crate::task::{ProxyTask, ProxyTaskHandle, ProxyTaskSettings};
+use crate::task::{ProxyTask, ProxyTaskHandle, ProxyTaskSettings, SiteAddresses};
 
 /// Finds the routers of one directive, and its files that cannot be parsed.
 struct TraefikInspector {
@@ -73,10 +75,11 @@ impl NameSource for TraefikExternals {
     }
 
     fn layers(&self) -> Vec<SourceLayer> {
-        vec![SourceLayer {
-            wildcard_depth: WildcardDepth::One,
+        let layer = |wildcard_depth| SourceLayer {
+            wildcard_depth,
             role: LayerRole::Shared,
-        }]
+        };
+        vec![layer(WildcardDepth::One), layer(WildcardDepth::Any)]
     }
 
     fn effects(source: &Located<Self>) -> SourceEffects<'_> {
@@ -87,6 +90,9 @@ impl NameSource for TraefikExternals {
                 SourceUsage::Disabled("disabled by TRAEFIK_EXTERNALS_ENABLED")
             },
             host: Some(&source.host),
+            follows_containers: source.host == HostAddresses::detected(),
+            has_sites: true,
+            stores_names: true,
             public_address_use: (!source.host.public.is_empty()).then_some(&source.position),
             ..SourceEffects::default()
         }
@@ -107,9 +113,23 @@ impl NameSource for TraefikExternals {
         {
             previous.task.ensure_room_for_successor(PLUGIN)?;
         }
-        let config = Arc::new(self.clone());
-        let settings = self.task_settings(context.layer(), metrics);
-        let addresses = ADDRESS_CONSUMER.follow(&self.host, &context.host());
+        let &[one_label, any_depth] = context.layers else {
+            anyhow::bail!("{PLUGIN} needs two layers");
+        };
+        let layers = SiteLayers {
+            exact: one_label,
+            any_depth,
+            one_label,
+        };
+        let config = Arc::new(Self {
+            host: context.container_host.unwrap_or(&self.host).clone(),
+            ..self.clone()
+        });
+        let mut settings = config.task_settings(layers, metrics);
+        settings.reader.state_directory = Some(context.services.state_directory.clone());
+        let usual = ADDRESS_CONSUMER.follow(&config.host, &context.host());
+        let policy = AddressPolicy::of_host(&config.host, context.exports_names);
+        let addresses = SiteAddresses::new(usual, policy, context.services);
         let task = ProxyTask::spawn(settings, addresses, context.batches(), &context.tasks);
         let load = SourceLoad {
             subject: "Traefik's files".into(),
@@ -127,7 +147,7 @@ impl NameSource for TraefikExternals {
 impl TraefikExternals {
     pub(super) fn task_settings(
         &self,
-        layer: TableLayerId,
+        layers: SiteLayers,
         metrics: &TraefikMetrics,
     ) -> ProxyTaskSettings {
         let monitor = FileMonitorConfig {
@@ -155,17 +175,15 @@ impl TraefikExternals {
             variables: process_variables(),
             variable_remedy: "Set the variable in the environment of this server or in an env_file.",
             domains: Vec::new(),
-            serves_localhost: true,
+            containers: None,
+            serves_every_rule: true,
             expects_sites: false,
             metrics: Some(metrics.clone()),
             state_directory: None,
         };
         ProxyTaskSettings {
             reader,
-            layers: SiteLayers {
-                any_depth: layer,
-                one_label: layer,
-            },
+            layers,
             grouping: SiteGrouping::ByTraefikFile,
             hold: Duration::ZERO,
             ttl: self.ttl,

@@ -3,13 +3,15 @@ use std::net::IpAddr;
 use std::os::unix::fs::symlink;
 use std::time::Duration;
 
+use portolan_sites::AddressPolicy;
 use portolan_table::{LoadState, TableLayerId};
 use tokio::sync::watch;
 
 use super::fixture::{RunningTask, TraefikFixture};
 use super::*;
 use crate::environment::EnvVariables;
-use crate::task::ProxyTask;
+use crate::site_table::SiteLayers;
+use crate::task::{ProxyTask, SiteAddresses};
 
 /// The inputs of a task that do not come from the configuration.
 struct TraefikTaskInputs {
@@ -391,9 +393,19 @@ impl TraefikFixture {
 
     fn start_with(&self, config: TraefikExternals, inputs: TraefikTaskInputs) -> RunningTask {
         self.spawn("d", |changes, tasks| {
-            let mut settings = config.task_settings(TableLayerId(1), &self.metrics);
+            let layers = SiteLayers {
+                exact: TableLayerId(1),
+                any_depth: TableLayerId(2),
+                one_label: TableLayerId(1),
+            };
+            let mut settings = config.task_settings(layers, &self.metrics);
             settings.reader.variables = inputs.variables;
-            ProxyTask::spawn(settings, inputs.host_ips, changes, tasks)
+            let addresses = SiteAddresses {
+                usual: inputs.host_ips,
+                own: std::array::from_fn(|_| watch::channel(Vec::new()).1),
+                policy: AddressPolicy::of_host(&config.host, true),
+            };
+            ProxyTask::spawn(settings, addresses, changes, tasks)
         })
     }
 

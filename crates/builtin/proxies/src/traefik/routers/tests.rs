@@ -355,7 +355,7 @@ http:
     let routers: Vec<_> = parsed.bad_routers.iter().map(|bad| &bad.router).collect();
     assert_eq!(routers, ["plain", "copy", "secure"]);
     assert_eq!(names(&parsed), ["a.example."]);
-    assert_eq!(parsed.names[0].port, Some(HTTPS));
+    assert_eq!(parsed.names[0].route.port, Some(HTTPS));
 }
 
 fn read(path: &str, text: &str) -> ParsedTraefikRouters {
