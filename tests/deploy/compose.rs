@@ -109,6 +109,27 @@ fn a_missing_required_variable_is_named() -> anyhow::Result<()> {
     Ok(())
 }
 
+/// The tests in `docker::image::proxy_files` run the line of `deploy/home`.
+#[test]
+fn all_compose_files_mount_the_files_of_a_proxy_with_the_same_line() -> anyhow::Result<()> {
+    let mount_line = |text: &str| {
+        text.lines()
+            .find(|line| line.contains("${PROXY_FILES") && !line.contains("PROXY_FILES: "))
+            .map(str::to_owned)
+    };
+    let home = fs::read_to_string(deploy("home/compose.yml"))?;
+    let expected = mount_line(&home).context("no mount")?;
+    for file in server_files()? {
+        let text = fs::read_to_string(&file)?;
+        ensure!(
+            !text.contains("PROXY_FILES") || mount_line(&text).as_ref() == Some(&expected),
+            "{} lacks the line\n{expected}",
+            file.display()
+        );
+    }
+    Ok(())
+}
+
 #[test]
 #[ignore = "needs cpu-time, kubernetes_validate"]
 fn each_service_of_each_compose_file_limits_its_log() -> anyhow::Result<()> {

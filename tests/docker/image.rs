@@ -10,6 +10,7 @@ mod limit;
 mod manual;
 mod project;
 mod proxies;
+mod proxy_files;
 mod quota;
 mod shipped;
 mod source_build;

@@ -101,11 +101,6 @@ fn start(host: &HomeHost<'_>, proxy: &Proxy) -> anyhow::Result<()> {
         "CLUSTER_ENABLED=true\nCLUSTER_SECRET=0123456789abcdef\n",
     )?;
     host.shell("echo PROXY_FILES=$PWD/proxy >>.env")?;
-    for compose in ["docker-compose", "current-compose"] {
-        let compose = program::find(compose)?.display().to_string();
-        host.shell(&format!("! {compose} up -d && test ! -e proxy"))
-            .context("Compose must not create the directory")?;
-    }
 
     let (file, text) = proxy.main_file;
     host.write(&format!("proxy/{file}"), text)?;
