@@ -2,6 +2,7 @@
 
 mod lexer;
 mod listen;
+mod locations;
 mod routing;
 mod syntax;
 
@@ -12,7 +13,7 @@ use std::sync::Arc;
 use portolan_sites::{Listener, SiteAction};
 use portolan_table::{SitePort, WildcardDepth};
 
-use self::routing::{Routing, RoutingStep};
+use self::routing::{LocationKind, Routing, RoutingStep};
 pub(crate) use self::syntax::NginxFile;
 use self::syntax::Statement;
 use crate::MAX_DEPTH;
@@ -43,6 +44,8 @@ struct ServerBlock<'t> {
     listeners: BTreeSet<Listener>,
     has_ssl_on: bool,
     routing: Routing,
+    /// Its locations whose effect depends on an include.
+    locations: Vec<(LocationKind, &'t [Statement])>,
     /// Its includes that lead out of the configured paths.
     outside_includes: Vec<Place>,
 }
@@ -50,7 +53,7 @@ struct ServerBlock<'t> {
 /// The limit on the time of a walk, in files and statements.
 const MAX_COST: usize = 2_000_000;
 
-/// The memory that a server block takes for a name or an include, in a vector that doubles.
+/// The memory that a server block takes for a name, a location or an include, in a vector that doubles.
 const ENTRY_BYTES: usize = 2 * size_of::<(&str, Place)>();
 
 /// The maximum number of listeners that are kept for a server block. Any further ones count as unknown.
@@ -101,6 +104,13 @@ impl<'t> NginxWalk<'_, 't> {
         }
         let listing = self.findings.include(self.layout.pattern(pattern));
         self.budget.spend(FILE_COST, false);
+        // A file that we do not see may have the `allow` lines before a `deny all`.
+        let is_unread = |path| !self.tree.files.contains_key(path);
+        if let Some(server) = &mut server
+            && (listing.fault.is_some() || listing.files.iter().any(is_unread))
+        {
+            server.routing.add(RoutingStep::Allow);
+        }
         match (listing.fault, &mut server) {
             // A missing file is no fault, because an image has files such as `mime.types` itself.
             (None | Some(IncludeFault::NoFile), _) | (Some(IncludeFault::NoDirectory), Some(_)) => {
@@ -169,7 +179,7 @@ impl<'t> NginxWalk<'_, 't> {
             {
                 // The part that is not read may serve requests.
                 if let Some(server) = server {
-                    server.routing.add(RoutingStep::ServingLocation);
+                    server.routing.add_unread_part();
                 }
                 return self.findings.omit(cause, place.clone());
             }
@@ -226,12 +236,17 @@ impl<'t> NginxWalk<'_, 't> {
                 (Statement::Listen(listener), Some(server)) => server.add_listener(*listener),
                 (Statement::SslOn, Some(server)) => server.has_ssl_on = true,
                 (Statement::Routing(step), Some(server)) => server.routing.add(*step),
+                (Statement::Location(kind, statements), Some(server)) => {
+                    self.budget.hold(ENTRY_BYTES);
+                    server.locations.push((*kind, statements));
+                }
                 (Statement::Server(_), Some(_)) | (_, None) => {}
             }
         }
     }
 
-    fn add_server(&mut self, server: ServerBlock<'t>) {
+    fn add_server(&mut self, mut server: ServerBlock<'t>) {
+        self.add_locations(&mut server);
         let service = server.service();
         self.budget
             .release(ENTRY_BYTES * (server.names.len() + server.outside_includes.len()));
@@ -285,7 +300,7 @@ impl ServerBlock<'_> {
         // An include that cannot be read may have a location, or the only `listen` with TLS.
         let mut routing = self.routing;
         if !self.outside_includes.is_empty() {
-            routing.add(RoutingStep::ServingLocation);
+            routing.add_unread_part();
             if !listeners.iter().any(|listener| listener.is_https) {
                 listeners.push(Listener::UNKNOWN);
             }

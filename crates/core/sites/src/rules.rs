@@ -21,24 +21,23 @@ pub fn decide(
     network: &ProxyNetwork,
     host: &ProxyHost<'_>,
 ) -> Result<Vec<IpAddr>, LeftOutReason> {
-    let mut serving = sites
+    let serves = |site: &&SiteFacts<'_>| site.action == SiteAction::Serves;
+    let mut named = sites
         .iter()
-        .filter(|site| site.action == SiteAction::Serves || !site.name.is_wildcard())
+        .filter(|site| serves(site) || !site.name.is_wildcard())
         .peekable();
-    let name = serving.peek().ok_or(LeftOutReason::IdleWildcard)?.name;
+    let name = named.peek().ok_or(LeftOutReason::IdleWildcard)?.name;
     if host.policy.is_stated {
         return Ok(without_unwanted_ipv6(host.usual.to_vec(), host));
     }
 
-    let entrances: Vec<_> = serving
-        .flat_map(|site| match site.listeners {
-            [] => &[Listener::UNKNOWN],
-            listeners => listeners,
-        })
-        .flat_map(|listener| entrances_of(*listener, network))
-        .collect();
+    let mut entrances = entrances_of_sites(named, network);
     if is_in_public_domain(name.labels()) {
         check_reach(&entrances, network)?;
+    }
+    // A name may be refused at one address and served at another.
+    if sites.iter().any(|site| serves(&site)) {
+        entrances = entrances_of_sites(sites.iter().filter(serves), network);
     }
     let addresses = match network {
         _ if host.policy.is_public => host.usual.to_vec(),
@@ -46,6 +45,19 @@ pub fn decide(
         _ => bound_addresses(&entrances, host).unwrap_or_else(|| host.usual.to_vec()),
     };
     Ok(without_unwanted_ipv6(addresses, host))
+}
+
+fn entrances_of_sites<'s>(
+    sites: impl Iterator<Item = &'s SiteFacts<'s>>,
+    network: &ProxyNetwork,
+) -> Vec<Listener> {
+    sites
+        .flat_map(|site| match site.listeners {
+            [] => &[Listener::UNKNOWN],
+            listeners => listeners,
+        })
+        .flat_map(|listener| entrances_of(*listener, network))
+        .collect()
 }
 
 /// Returns the sockets at which a client outside of the proxy's container reaches a listener.

@@ -55,8 +55,6 @@ async fn a_wildcard_that_picks_names_follows_its_fallback() {
         ("crowdsec", "a"),
         ("route {\ncrowdsec\n}", "a"),
         ("handle {\nrate_limit\nabort\n}", "a"),
-        ("@dev host *.dev.example.org\nfile_server @dev", "*.dev a"),
-        ("@dev host *.dev.example.org\nabort @dev", "a"),
         ("@all host *.example.org\nfile_server @all", "* a"),
         (
             "import unread\nfile_server @unread",
@@ -69,6 +67,25 @@ async fn a_wildcard_that_picks_names_follows_its_fallback() {
             expected,
             "{rest}"
         );
+    }
+}
+
+#[tokio::test]
+async fn a_picked_wildcard_gives_its_name_only_if_the_site_gets_its_requests_and_serves_them() {
+    for (address, directive, expected) in [
+        (":443", "file_server", "*.dev"),
+        ("*.*.example.org", "file_server", "*.dev"),
+        (":443", "abort", ""),
+        ("*.example.org", "file_server", ""),
+        ("a.dev.example.org", "file_server", "a.dev"),
+    ] {
+        let text = format!("{address} {{\n@dev host *.dev.example.org\n{directive} @dev\n}}\n");
+        let summary = ProxyFixture::new(&[("Caddyfile", &text)]).summary().await;
+        let names: Vec<_> = summary
+            .split(' ')
+            .filter(|word| word.ends_with("dev"))
+            .collect();
+        assert_eq!(names.join(" "), expected, "{text}");
     }
 }
 

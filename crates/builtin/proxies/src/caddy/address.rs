@@ -48,6 +48,19 @@ impl SiteAddress {
         }
     }
 
+    /// Returns whether the site gets the requests for all names of `wildcard`. A star stands for one label.
+    pub(super) fn covers(&self, wildcard: &str) -> bool {
+        if self.host.is_empty() || self.host == "*" || self.host.contains('{') {
+            return true;
+        }
+        let own = self.host.split('.');
+        let other = wildcard.split('.');
+        own.clone().count() == other.clone().count()
+            && own
+                .zip(other)
+                .all(|(own, other)| own == "*" || own.eq_ignore_ascii_case(other))
+    }
+
     /// Returns the socket of the address, without regard to `bind`. `has_tls` says whether the site has that directive.
     pub(super) fn listener(&self, options: &GlobalOptions<'_>, has_tls: bool) -> Listener {
         let Some(SitePort { number, is_https }) = self.port else {

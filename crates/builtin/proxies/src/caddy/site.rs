@@ -93,7 +93,13 @@ impl<'r, 't> SiteReader<'r, 't> {
             };
             for word in routes.hosts.iter().chain(excluded) {
                 let host = with_variables(&word.text, findings.variables());
-                service.action = self.action(site, &host, true);
+                // A matcher sees only the requests that the addresses of its site have let in.
+                let is_beyond_site = host.contains('*') && !self.covers(&addresses, &host);
+                service.action = if is_beyond_site {
+                    SiteAction::Rejects
+                } else {
+                    self.action(site, &host, true)
+                };
                 add_host(findings, &host, word.place(), &service);
             }
             if has_unlisted_names {
@@ -107,6 +113,12 @@ impl<'r, 't> SiteReader<'r, 't> {
         {
             findings.omit(OmissionCause::TooComplex, address.place());
         }
+    }
+
+    /// Returns whether a site with these addresses may get the requests for all names of `wildcard`.
+    fn covers(&mut self, addresses: &[SiteAddress], wildcard: &str) -> bool {
+        self.cost += addresses.len();
+        self.cost > MAX_COST || addresses.iter().any(|address| address.covers(wildcard))
     }
 
     /// Returns the addresses to which a site is bound.

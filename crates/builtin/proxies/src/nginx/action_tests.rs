@@ -16,6 +16,11 @@ async fn a_wildcard_whose_requests_all_end_gives_no_name() {
         "location /.well-known/acme-challenge/ { root /www; } location / { return 301 https://$host; }",
         "location = /50x.html { root /www; } location /e/ { internal; } location / { return 404; }",
         "include redirect.inc;",
+        "location / { include redirect.inc; }",
+        "location / { location /a/ { include redirect.inc; } return 404; }",
+        "deny all; location / { proxy_pass http://app; }",
+        "deny all; allow 192.168.0.0/16;",
+        "location / { return 404; } location /e/ { internal; location /e/f/ { } }",
     ] {
         assert_eq!(summary_of(body).await, "a", "{body}");
     }
@@ -33,11 +38,34 @@ async fn a_wildcard_that_may_serve_a_request_gives_its_name() {
         "rewrite ^/old /new permanent;",
         "allow 192.168.0.0/16; deny all;",
         "location / { include lan.inc; deny all; proxy_pass http://app; }",
+        "deny all; location /app/ { allow all; }",
+        "include lan.inc; deny all; location / { proxy_pass http://app; }",
+        "deny all; satisfy any; auth_basic on;",
+        "location / { include missing.inc; }",
+        "location / { include loop.inc; }",
+        "location / { return 404; } location = /hook { }",
+        "location / { return 404; } location = /index.php { fastcgi_pass app:9000; }",
         "if ($lan) { break; } return 403;",
         "error_page 418 = @app; return 418; location @app { proxy_pass http://app; }",
         "location / { content_by_lua_block { ngx.say(1) } }",
     ] {
         assert_eq!(summary_of(body).await, "* a", "{body}");
+    }
+}
+
+#[tokio::test]
+async fn an_include_in_a_location_is_opened_only_if_it_decides_about_a_wildcard() {
+    for (name, beside, is_opened) in [
+        ("*.example.org", "", true),
+        ("*.example.org", "proxy_pass http://app;", false),
+        ("a.example.org", "", false),
+    ] {
+        let text =
+            format!("server {{ server_name {name}; location / {{ include part; {beside} }} }}");
+        let fixture = ProxyFixture::new(&[("a.conf", &text), ("part", "}")]);
+        let mut reader = fixture.reader();
+        reader.scan(std::iter::empty()).await.unwrap();
+        assert_eq!(!fixture.problems().is_empty(), is_opened, "{text}");
     }
 }
 
@@ -74,6 +102,7 @@ async fn summary_of(body: &str) -> String {
     let files = [
         ("a.conf", &*text),
         ("redirect.inc", "return 301 https://$host;"),
+        ("loop.inc", "include loop.inc; include loop.inc;"),
     ];
     ProxyFixture::new(&files).summary().await
 }

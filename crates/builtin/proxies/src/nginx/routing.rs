@@ -13,23 +13,52 @@ pub(super) enum RoutingStep {
     Divert,
     /// It lets a named location handle the status with which requests end.
     CatchStatus,
-    /// It is a location that serves pages.
-    ServingLocation,
-    /// It is the location for all paths, and ends their requests.
-    EndingFallback,
+    /// It passes requests on, as `proxy_pass` does.
+    Pass,
+    /// It is `internal`.
+    Internal,
     /// It is `deny all`.
     DenyAll,
     /// It is an `allow`.
     Allow,
+    /// It is `satisfy any`, with which a password lets in those who are denied.
+    SatisfyAny,
+    /// It is a location, with the pages that it serves.
+    Location(LocationKind, Pages),
+}
+
+/// The requests that a location takes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum LocationKind {
+    /// It takes those that no other location takes.
+    Fallback,
+    /// It takes those for one file, which is an error page or an icon unless they are passed on.
+    File,
+    /// It takes only those that other locations hand over, or those of certificate authorities.
+    Auxiliary,
+    Other,
+}
+
+/// Whether a block serves any page.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Pages {
+    #[default]
+    None,
+    /// It does unless it inherits `deny all`.
+    UnlessDenied,
+    Some,
 }
 
 /// The steps of a server or of a location so far.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Routing {
     fate: Fate,
-    fallback: Fallback,
-    has_serving_location: bool,
-    has_allow: bool,
+    access: Access,
+    handling: Handling,
+    is_internal: bool,
+    has_fallback: bool,
+    /// The pages of the locations inside.
+    inner: Pages,
 }
 
 /// The fate of all requests before a location is selected.
@@ -42,14 +71,21 @@ enum Fate {
     Ended,
 }
 
-/// The fate of the requests that no specific location takes.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-enum Fallback {
+/// The effect of a block's `allow` and `deny all`, of which the first counts.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Access {
     #[default]
-    Served,
-    /// They are forbidden, unless there is an `allow`.
+    Inherited,
+    Allowed,
     Denied,
-    Ended,
+}
+
+/// The way in which a block responds to the requests that no location inside takes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+enum Handling {
+    #[default]
+    Files,
+    Passed,
     /// A named location may serve them after they have ended.
     Caught,
 }
@@ -79,69 +115,86 @@ impl RoutingStep {
             [(b"error_page", _), .., ([b'@', ..], _)] => Some(Self::CatchStatus),
             [(b"deny", _), (b"all", _)] => Some(Self::DenyAll),
             [(b"allow", _), _] => Some(Self::Allow),
+            [(b"satisfy", _), (b"any", _)] => Some(Self::SatisfyAny),
+            [(b"internal", _)] => Some(Self::Internal),
+            [(name, _), _] if name.ends_with(b"_pass") => Some(Self::Pass),
             _ => None,
         }
     }
+}
 
-    /// Returns the step of a location with these arguments if it ends all its requests, and its step otherwise.
-    pub(super) fn of_location(arguments: &[Word<'_>]) -> (Option<Self>, Option<Self>) {
-        let serving = Some(Self::ServingLocation);
+impl LocationKind {
+    /// Returns the kind of a location with these arguments.
+    pub(super) fn of(arguments: &[Word<'_>]) -> Self {
         match arguments {
-            [(b"/", _)] | [(b"^~", _), (b"/", _)] => (Some(Self::EndingFallback), serving),
-            [(b"=", _), (b"/", _)] => (None, serving),
-            // Error pages, icons and the challenges of certificate authorities do not make a site.
-            [(b"=", _), _] | [([b'@', ..], _)] => (None, None),
-            [.., (path, _)] if memchr::memmem::find(path, b".well-known").is_some() => (None, None),
-            _ => (None, serving),
+            [(b"/", _)] | [(b"^~", _), (b"/", _)] => Self::Fallback,
+            [([b'@', ..], _)] => Self::Auxiliary,
+            [.., (path, _)] if memchr::memmem::find(path, b".well-known").is_some() => {
+                Self::Auxiliary
+            }
+            [(b"=", _), (path, _)] if path.contains(&b'.') => Self::File,
+            _ => Self::Other,
         }
     }
 }
 
 impl Routing {
     pub(super) fn add(&mut self, step: RoutingStep) {
+        let is_first_rule = self.access == Access::Inherited;
         match step {
             RoutingStep::End if self.fate == Fate::Open => self.fate = Fate::Ended,
             RoutingStep::Divert if self.fate == Fate::Open => self.fate = Fate::Diverted,
-            RoutingStep::End | RoutingStep::Divert => {}
-            RoutingStep::CatchStatus => self.fallback = Fallback::Caught,
-            RoutingStep::ServingLocation => self.has_serving_location = true,
-            RoutingStep::EndingFallback => self.fallback = self.fallback.max(Fallback::Ended),
-            RoutingStep::DenyAll => self.fallback = self.fallback.max(Fallback::Denied),
-            RoutingStep::Allow => self.has_allow = true,
+            RoutingStep::DenyAll if is_first_rule => self.access = Access::Denied,
+            RoutingStep::Allow if is_first_rule => self.access = Access::Allowed,
+            RoutingStep::End | RoutingStep::Divert | RoutingStep::DenyAll | RoutingStep::Allow => {}
+            RoutingStep::SatisfyAny => self.access = Access::Allowed,
+            RoutingStep::CatchStatus => self.handling = Handling::Caught,
+            RoutingStep::Pass => self.handling = self.handling.max(Handling::Passed),
+            RoutingStep::Internal => self.is_internal = true,
+            RoutingStep::Location(kind, pages) => {
+                self.has_fallback |= kind == LocationKind::Fallback;
+                self.inner = self.inner.max(pages);
+            }
         }
     }
 
-    /// Adds a directive of a location or of a condition, whose includes are not read.
-    pub(super) fn add_inner_directive(&mut self, words: &[Word<'_>]) {
-        let step = match words {
-            [(b"internal", _)] => Some(RoutingStep::End),
-            [(b"include", _), _] => Some(RoutingStep::Allow),
-            _ => RoutingStep::of_directive(words),
-        };
-        if let Some(step) = step {
-            self.add(step);
-        }
+    /// Adds a part of a server that is not read, and so may have a location.
+    pub(super) fn add_unread_part(&mut self) {
+        self.inner = Pages::Some;
     }
 
-    /// Returns whether no request is served.
+    /// Adds an include of a location that is not read, and so may let clients in and pass their requests on.
+    pub(super) fn add_unread_include(&mut self) {
+        self.add(RoutingStep::Allow);
+        self.add(RoutingStep::Pass);
+    }
+
+    /// Returns the step that a location with these steps is for the block around it.
+    pub(super) fn location_step(self, kind: LocationKind) -> RoutingStep {
+        let is_asset = kind == LocationKind::File && self.handling == Handling::Files;
+        if self.is_internal || is_asset || kind == LocationKind::Auxiliary {
+            return RoutingStep::Location(kind, Pages::None);
+        }
+        RoutingStep::Location(kind, self.pages())
+    }
+
+    /// Returns whether a server with these steps serves no request.
     pub(super) fn ends_all(self) -> bool {
-        match self.fallback {
-            Fallback::Caught => false,
-            _ if self.fate == Fate::Ended => true,
-            _ if self.has_serving_location => false,
-            Fallback::Served => false,
-            Fallback::Denied => !self.has_allow,
-            Fallback::Ended => true,
+        // Unlike that of a location, the `return` of a server also ends the requests for the locations inside.
+        let is_ended = self.fate == Fate::Ended && self.handling != Handling::Caught;
+        is_ended || self.pages() == Pages::None
+    }
+
+    fn pages(self) -> Pages {
+        let own = match self.handling {
+            Handling::Caught => Pages::Some,
+            _ if self.fate == Fate::Ended || self.has_fallback => Pages::None,
+            _ => Pages::UnlessDenied,
+        };
+        match (own.max(self.inner), self.access) {
+            (Pages::UnlessDenied, Access::Allowed) => Pages::Some,
+            (Pages::UnlessDenied, Access::Denied) => Pages::None,
+            (pages, _) => pages,
         }
-    }
-
-    /// Returns whether a location with these steps serves no request. Its `return` does not affect nested ones.
-    pub(super) fn ends_location(self) -> bool {
-        self.ends_all() && !self.has_serving_location
-    }
-
-    /// Returns whether a condition with these steps can save a request from a later `return`.
-    pub(super) fn may_divert(self) -> bool {
-        self.fate == Fate::Diverted || self.fallback == Fallback::Caught
     }
 }

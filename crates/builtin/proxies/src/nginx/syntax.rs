@@ -4,7 +4,7 @@ use portolan_sites::Listener;
 
 use super::lexer::{Lexer, Token};
 use super::listen::parse_listen;
-use super::routing::{Routing, RoutingStep};
+use super::routing::{LocationKind, Routing, RoutingStep};
 use crate::expansion::BYTES_PER_COST;
 use crate::syntax_error::{SyntaxError, SyntaxErrorKind, length_before_zeros};
 use crate::{MAX_DEPTH, MAX_NAMES};
@@ -37,6 +37,8 @@ pub(super) enum Statement {
     /// The directive `ssl on`, with which older files give TLS to all ports of a server.
     SslOn,
     Routing(RoutingStep),
+    /// A location whose effect depends on an include. The others are reduced to a step.
+    Location(LocationKind, Box<[Self]>),
 }
 
 struct Parser<'a> {
@@ -53,8 +55,6 @@ struct OpenBlock {
     context: Context,
     line: u32,
     statements: Vec<Statement>,
-    /// The steps of a location, or of a condition.
-    routing: Routing,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -62,8 +62,7 @@ enum Context {
     File,
     Http,
     Server,
-    /// A `location`, with the step that it is if it ends all its requests, and the one that it is otherwise.
-    Location(Option<RoutingStep>, Option<RoutingStep>),
+    Location(LocationKind),
     /// An `if` or a `limit_except`.
     Condition,
     /// Any other block, such as `map` or `stream`.
@@ -106,6 +105,24 @@ impl NginxFile {
 }
 
 impl Statement {
+    /// Creates the statement for a location.
+    fn location(kind: LocationKind, statements: Vec<Self>) -> Self {
+        // Beside `proxy_pass`, an include has options or secrets, and need not be opened.
+        let passes = has_step(&statements, RoutingStep::Pass);
+        let mut routing = Routing::default();
+        for statement in &statements {
+            match statement {
+                Self::Routing(step) => routing.add(*step),
+                Self::Include { .. } if passes => routing.add_unread_include(),
+                Self::Include { .. } | Self::Location(..) => {
+                    return Self::Location(kind, statements.into());
+                }
+                _ => {}
+            }
+        }
+        Self::Routing(routing.location_step(kind))
+    }
+
     /// Returns the cost of reading the statement, in the unit of an expansion's budget.
     pub(super) fn cost(&self) -> usize {
         self.memory().div_ceil(BYTES_PER_COST)
@@ -114,7 +131,9 @@ impl Statement {
     fn memory(&self) -> usize {
         let of_content = match self {
             Self::Include { pattern: text, .. } | Self::ServerName { name: text, .. } => text.len(),
-            Self::Server(statements) => statements.iter().map(Self::memory).sum(),
+            Self::Server(statements) | Self::Location(_, statements) => {
+                statements.iter().map(Self::memory).sum()
+            }
             Self::Listen(_) | Self::SslOn | Self::Routing(_) => 0,
         };
         size_of::<Self>() + of_content
@@ -157,12 +176,8 @@ impl Parser<'_> {
         let Some(block) = self.blocks.last_mut() else {
             return;
         };
-        match block.context {
-            Context::File | Context::Http | Context::Server => {}
-            Context::Location(..) | Context::Condition => {
-                return block.routing.add_inner_directive(words);
-            }
-            Context::Other => return,
+        if block.context == Context::Other {
+            return;
         }
         let text = |word| String::from_utf8_lossy(word).into();
         let count_before = block.statements.len();
@@ -195,7 +210,7 @@ impl Parser<'_> {
         }
         let name = words.first().map_or(&b""[..], |(name, _)| name);
         if name.ends_with(b"_by_lua_block") {
-            self.add_step(RoutingStep::Divert);
+            self.add_routing(Statement::Routing(RoutingStep::Divert));
             return self.lexer.skip_lua();
         }
         if let [(b"map", _), (b"$ssl_preread_server_name", _), ..] = words {
@@ -205,10 +220,7 @@ impl Parser<'_> {
             (Some(Context::File), b"http") => Context::Http,
             (Some(Context::File | Context::Http), b"server") => Context::Server,
             (Some(Context::Other), _) => Context::Other,
-            (_, b"location") => {
-                let (if_ending, otherwise) = RoutingStep::of_location(&words[1..]);
-                Context::Location(if_ending, otherwise)
-            }
+            (_, b"location") => Context::Location(LocationKind::of(&words[1..])),
             (_, b"if" | b"limit_except") => Context::Condition,
             _ => Context::Other,
         };
@@ -221,22 +233,16 @@ impl Parser<'_> {
             context,
             line,
             statements: Vec::new(),
-            routing: Routing::default(),
         });
     }
 
-    /// Adds a step to the innermost block.
-    fn add_step(&mut self, step: RoutingStep) {
-        let Some(block) = self.blocks.last_mut() else {
-            return;
-        };
-        match block.context {
-            Context::File | Context::Server => {
-                self.statement_count += 1;
-                block.statements.push(Statement::Routing(step));
-            }
-            Context::Location(..) | Context::Condition => block.routing.add(step),
-            Context::Http | Context::Other => {}
+    /// Adds a statement about routing to the innermost block.
+    fn add_routing(&mut self, statement: Statement) {
+        if let Some(block) = self.blocks.last_mut()
+            && !matches!(block.context, Context::Http | Context::Other)
+        {
+            self.statement_count += 1;
+            block.statements.push(statement);
         }
     }
 
@@ -252,21 +258,32 @@ impl Parser<'_> {
                 let server = Statement::Server(block.statements.into());
                 outer.statements.push(server);
             }
-            (Context::Location(if_ending, otherwise), _) => {
-                let step = if block.routing.ends_location() {
-                    if_ending
-                } else {
-                    otherwise
-                };
-                if let Some(step) = step {
-                    self.add_step(step);
+            (Context::Location(kind), _) => {
+                let count = block.statements.len();
+                let location = Statement::location(kind, block.statements);
+                if matches!(location, Statement::Routing(_)) {
+                    self.statement_count -= count;
                 }
+                self.add_routing(location);
             }
-            (Context::Condition, _) if block.routing.may_divert() => {
-                self.add_step(RoutingStep::Divert);
+            (Context::Condition, _) => {
+                self.statement_count -= block.statements.len();
+                // Only some requests meet the condition, so it matters only if it saves them from a later `return`.
+                let may_divert = [RoutingStep::Divert, RoutingStep::CatchStatus]
+                    .into_iter()
+                    .any(|step| has_step(&block.statements, step));
+                if may_divert {
+                    self.add_routing(Statement::Routing(RoutingStep::Divert));
+                }
             }
             _ => {}
         }
         true
     }
+}
+
+fn has_step(statements: &[Statement], step: RoutingStep) -> bool {
+    statements
+        .iter()
+        .any(|statement| matches!(statement, Statement::Routing(other) if *other == step))
 }

@@ -85,6 +85,25 @@ fn a_bound_site_gets_the_addresses_at_which_it_works() {
 }
 
 #[test]
+fn an_exact_name_gets_the_addresses_of_those_of_its_sites_that_serve() {
+    let name = "a.example.org".parse().unwrap();
+    let everywhere = [Listener::at_port(443, true)];
+    let bound = [Listener {
+        address: TAILNET.parse().unwrap(),
+        ..everywhere[0]
+    }];
+    for (action, expected) in [(SiteAction::Serves, TAILNET), (SiteAction::Rejects, LAN)] {
+        let site = |action, listeners| SiteFacts {
+            name: &name,
+            action,
+            listeners,
+        };
+        let sites = [site(SiteAction::Rejects, &everywhere), site(action, &bound)];
+        assert_eq!(Case::new().decide_sites(&sites), expected);
+    }
+}
+
+#[test]
 fn only_an_address_that_the_user_chose_for_the_proxy_or_a_router_overrides_a_bind() {
     let router = "203.0.113.1";
     for (policy, usual, expected) in [
