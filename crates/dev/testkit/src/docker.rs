@@ -5,7 +5,7 @@
 //! It implements a minimal subset of HTTP/1.1, with one request per connection, and records every
 //! request. `tests/docker/fidelity.rs` compares it with a real engine.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -62,8 +62,14 @@ pub struct FakeContainer {
     pub network: Option<(String, String)>,
     /// The ID or name of another container whose network stack this one shares.
     pub network_host: Option<String>,
-    /// The TCP port of the host at which its port 80 is published.
+    /// The TCP port of the host at which `container_port` is published.
     pub port: Option<u16>,
+    /// The port at which its program listens.
+    pub container_port: u16,
+    /// The program and its arguments.
+    pub command: Vec<String>,
+    /// The bind mounts, each with its path on the host and its path in the container.
+    pub mounts: Vec<(String, String)>,
     /// The time of its creation in Unix seconds.
     pub created: i64,
 }
@@ -105,6 +111,8 @@ struct FakeDockerState {
     images: images::FakeImages,
     swarm: swarm::FakeSwarm,
     podman: podman::FakePodman,
+    /// The drivers of the networks that are not bridges, by name.
+    network_drivers: HashMap<String, String>,
     /// The number of lists that have included each container.
     times_listed: HashMap<String, usize>,
     /// Past events, each with its Unix time in nanoseconds.
@@ -248,6 +256,9 @@ impl FakeContainer {
             network: None,
             network_host: None,
             port: None,
+            container_port: 80,
+            command: Vec::new(),
+            mounts: Vec::new(),
             created: 0,
         }
     }
@@ -310,6 +321,29 @@ impl FakeContainer {
         self
     }
 
+    /// Sets the program and its arguments, which are separated by spaces.
+    #[must_use]
+    pub fn with_command(mut self, command: &str) -> Self {
+        self.command = command.split(' ').map(str::to_owned).collect();
+        self
+    }
+
+    /// Mounts the path `source` of the host at `destination`.
+    #[must_use]
+    pub fn with_mount(mut self, source: impl AsRef<Path>, destination: &str) -> Self {
+        let source = source.as_ref().display().to_string();
+        self.mounts.push((source, destination.to_owned()));
+        self
+    }
+
+    /// Publishes a TCP port of the container at a port of the host.
+    #[must_use]
+    pub fn with_port(mut self, host: u16, container: u16) -> Self {
+        self.port = Some(host);
+        self.container_port = container;
+        self
+    }
+
     /// Attaches the container to a network with this address.
     #[must_use]
     pub fn in_network(mut self, network: &str, address: &str) -> Self {
@@ -360,16 +394,26 @@ impl FakeContainer {
 
     /// Returns the `Ports` of a list entry.
     fn listed_ports(&self) -> Value {
+        let private = self.container_port;
         self.port
             .iter()
-            .map(|port| json!({ "PrivatePort": 80, "PublicPort": port, "Type": "tcp" }))
+            .map(|port| json!({ "PrivatePort": private, "PublicPort": port, "Type": "tcp" }))
+            .collect()
+    }
+
+    /// Returns the `Mounts` of a list entry or an inspection.
+    fn mount_points(&self) -> Value {
+        self.mounts
+            .iter()
+            .map(|(from, to)| json!({ "Type": "bind", "Source": from, "Destination": to }))
             .collect()
     }
 
     /// Returns the published port in the format of an inspection.
     fn port_map(&self) -> Value {
+        let key = format!("{}/tcp", self.container_port);
         match self.port {
-            Some(port) => json!({ "80/tcp": [{ "HostIp": "", "HostPort": port.to_string() }] }),
+            Some(port) => json!({ key: [{ "HostIp": "", "HostPort": port.to_string() }] }),
             None => json!({}),
         }
     }
@@ -477,6 +521,12 @@ impl EngineControl {
             container.network = Some((network.to_owned(), address.to_owned()));
         }
         self.emit_network(id, "connect");
+    }
+
+    /// Sets the driver of a network, which is `bridge` by default.
+    pub fn set_network_driver(&self, network: &str, driver: &str) {
+        let drivers = &mut self.shared.state.lock().network_drivers;
+        drivers.insert(network.to_owned(), driver.to_owned());
     }
 
     /// Sets a container's health status and emits the event.
@@ -671,12 +721,35 @@ impl FakeDockerState {
         (Ok(entries.collect()), delay)
     }
 
+    /// Builds the response to `/networks`, with the networks that containers are in.
+    fn networks(&self) -> Value {
+        let names: BTreeSet<&str> = self
+            .containers
+            .values()
+            .filter_map(|container| container.network.as_ref())
+            .map(|(name, _)| name.as_str())
+            .collect();
+        names
+            .into_iter()
+            .map(|name| {
+                let driver = match self.network_drivers.get(name) {
+                    Some(driver) => driver,
+                    None if name == "host" => "host",
+                    None => "bridge",
+                };
+                json!({ "Id": format!("id-of-{name}"), "Name": name, "Driver": driver })
+            })
+            .collect()
+    }
+
     fn list_entry(&self, container: &FakeContainer) -> Value {
         let mut entry = json!({
             "Id": container.id,
             "Names": [format!("/{}", container.name)],
             "Image": container.image,
             "ImageID": container.image_id(),
+            "Command": container.command.join(" "),
+            "Mounts": container.mount_points(),
             "Created": container.created,
             "Labels": container.labels,
             "State": container.state,
@@ -721,7 +794,13 @@ impl FakeDockerState {
             "Name": format!("/{}", container.name),
             "Image": container.image_id(),
             "State": state,
-            "Config": { "Image": container.image, "Labels": container.labels, "Env": container.env },
+            "Config": {
+                "Image": container.image,
+                "Labels": container.labels,
+                "Env": container.env,
+                "Cmd": container.command,
+            },
+            "Mounts": container.mount_points(),
             "HostConfig": host_config,
             "NetworkSettings": settings,
         }))

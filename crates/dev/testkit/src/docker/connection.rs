@@ -59,6 +59,10 @@ async fn answer(mut stream: UnixStream, shared: Arc<FakeDockerShared>) -> io::Re
             write_json(&mut stream, 200, &version).await
         }
         "/containers/json" => list(&mut stream, &shared, query).await,
+        "/networks" => {
+            let networks = shared.state.lock().networks();
+            write_json(&mut stream, 200, &networks).await
+        }
         "/services" | "/tasks" | "/nodes" => {
             let (status, body) = shared.state.lock().swarm.answer(path);
             write_json(&mut stream, status, &body).await
