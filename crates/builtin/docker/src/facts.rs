@@ -5,6 +5,7 @@ pub(crate) mod event;
 pub(crate) mod image;
 pub(crate) mod network;
 pub(crate) mod ports;
+pub(crate) mod proxy;
 pub(crate) mod variables;
 
 use std::collections::{BTreeSet, HashMap};
@@ -18,7 +19,8 @@ use serde::{Deserialize, Serialize};
 use crate::facts::details::ContainerDetails;
 use crate::facts::image::ContainerImage;
 use crate::facts::network::ContainerNetworks;
-use crate::facts::ports::PortMapping;
+use crate::facts::ports::{Exposure, PortMapping};
+use crate::facts::proxy::ProxyFacts;
 use crate::naming::pattern::{is_one_off, is_task};
 use crate::words::{CONTAINER, SERVICE};
 
@@ -107,6 +109,9 @@ pub(crate) struct ContainerFacts {
     pub(crate) ports: Vec<PortMapping>,
     /// The TCP ports of the host that it takes when it runs, if they are known.
     pub(crate) bindings: Option<Vec<SocketAddr>>,
+    pub(crate) exposure: Exposure,
+    /// The program and the mounts. The mirror keeps them only for the containers that concern proxies.
+    pub(crate) proxy: Option<Arc<ProxyFacts>>,
     pub(crate) is_paused: bool,
     /// The state of the process. A service runs while one of its tasks does.
     pub(crate) process: ProcessState,
@@ -282,6 +287,12 @@ impl ContainerFacts {
         }
         if seen.image_id != ContainerImage::Unreported {
             self.image_id = seen.image_id;
+        }
+        if seen.exposure != Exposure::Uninspected {
+            self.exposure = seen.exposure;
+        }
+        if seen.proxy.is_some() && self.proxy.as_ref().is_none_or(|known| !known.is_inspected) {
+            self.proxy = seen.proxy;
         }
         if seen.details.is_some() && (is_current || self.details.is_none()) {
             self.details = seen.details;

@@ -10,7 +10,8 @@ use bollard::models::{
 use crate::facts::details::ContainerDetails;
 use crate::facts::image::ContainerImage;
 use crate::facts::network::{ContainerNetworks, network_host};
-use crate::facts::ports::{self, PublishedPorts};
+use crate::facts::ports::{self, Exposure, PublishedPorts};
+use crate::facts::proxy::ProxyFacts;
 use crate::facts::variables::NginxProxyVariables;
 use crate::facts::{
     ContainerFacts, HealthStatus, ProcessState, bounded_labels, strip_leading_slash,
@@ -20,6 +21,10 @@ use crate::naming::pattern::project;
 /// Converts bollard's model of the inspection of the container `id`.
 pub(crate) fn convert(id: &str, container: ContainerInspectResponse) -> ContainerFacts {
     let id = container.id.as_deref().unwrap_or(id);
+    let exposure = container
+        .host_config
+        .as_ref()
+        .map_or(Exposure::Open, Exposure::new);
     let host_config = container.host_config.unwrap_or_default();
     let mode = host_config.network_mode.as_deref();
     let network_host = network_host(mode).map(str::to_owned);
@@ -30,6 +35,11 @@ pub(crate) fn convert(id: &str, container: ContainerInspectResponse) -> Containe
     };
     let state = container.state.unwrap_or_default();
     let config = container.config.unwrap_or_default();
+    let proxy = ProxyFacts::from_inspection(
+        &config,
+        container.mounts.as_deref().unwrap_or_default(),
+        host_config.mounts.as_deref().unwrap_or_default(),
+    );
     let hostname = match network_host {
         // In this case the engine reports the host name of the other container.
         Some(_) => String::new(),
@@ -61,6 +71,8 @@ pub(crate) fn convert(id: &str, container: ContainerInspectResponse) -> Containe
         process: process_state(&state),
         ports,
         bindings: Some(ports::tcp_bindings(&configured_ports)),
+        exposure,
+        proxy: Some(proxy),
         is_paused: state.status == Some(ContainerStateStatusEnum::PAUSED),
         checked_at: state.health.as_ref().and_then(last_check_end),
         health: match state.health.map(|health| health.status) {

@@ -7,6 +7,7 @@ use bollard::models::{ContainerSummary, ContainerSummaryStateEnum};
 use crate::facts::image::ContainerImage;
 use crate::facts::network::{ContainerNetworks, network_host};
 use crate::facts::ports::{self, PublishedPorts};
+use crate::facts::proxy::ProxyFacts;
 use crate::facts::{
     ContainerFacts, HealthStatus, ProcessState, bounded_labels, strip_leading_slash,
 };
@@ -21,6 +22,7 @@ pub(crate) fn convert(summaries: Vec<ContainerSummary>) -> Vec<ContainerFacts> {
 }
 
 fn convert_entry(summary: ContainerSummary) -> Option<ContainerFacts> {
+    let proxy = ProxyFacts::from_list(&summary);
     let id = summary.id.filter(|id| !id.is_empty())?;
     let names = summary.names.unwrap_or_default();
     // A container that others link to has more than one name; its own is
@@ -56,6 +58,7 @@ fn convert_entry(summary: ContainerSummary) -> Option<ContainerFacts> {
         network_host,
         bindings: (!ports.is_empty()).then(|| ports::tcp_bindings(&ports)),
         ports,
+        proxy,
         labels: Some(bounded_labels(labels)),
         process: process.unwrap_or(ProcessState::Stopped),
         health: HealthStatus::from_status_text(summary.status.as_deref().unwrap_or_default()),

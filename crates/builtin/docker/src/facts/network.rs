@@ -100,7 +100,7 @@ impl ContainerNetworks {
 
     /// Sets the published ports. A container in the host's network needs none to be reachable.
     pub(crate) fn with_ports(self, ports: PublishedPorts) -> Self {
-        if self.get("host").is_some() {
+        if self.is_host() {
             self
         } else {
             Self { ports, ..self }
@@ -158,6 +158,26 @@ impl ContainerNetworks {
         self.networks.is_empty()
     }
 
+    /// Returns whether the container is in the host's network.
+    pub(crate) fn is_host(&self) -> bool {
+        self.get("host").is_some()
+    }
+
+    /// Returns whether the container has no address in a network that gives one, as while it stops.
+    pub(crate) fn lacks_address(&self) -> bool {
+        self.networks
+            .iter()
+            .any(|(name, attachment)| gives_address(name) && attachment.addresses.is_empty())
+    }
+
+    /// Iterates over the ID of each network, or else its name, with the container's addresses in it.
+    pub(crate) fn attachments(&self) -> impl Iterator<Item = (&str, &[IpAddr])> {
+        self.networks.iter().map(|(name, attachment)| {
+            let id = attachment.id.as_deref().filter(|id| !id.is_empty());
+            (id.unwrap_or(name), &*attachment.addresses)
+        })
+    }
+
     /// Returns whether the container is in `network`, given by its full name or its name in the
     /// Compose file.
     pub(crate) fn has(&self, network: &str) -> bool {
@@ -188,7 +208,7 @@ impl ContainerNetworks {
     /// all networks except `host` and `none`.
     pub(crate) fn expects_address(&self, wanted: &[String]) -> bool {
         let chosen = self.chosen(wanted);
-        chosen.is_some_and(|(name, _)| !matches!(name.as_str(), "host" | "none"))
+        chosen.is_some_and(|(name, _)| gives_address(name))
     }
 
     /// Selects the first of the `wanted` networks that the container is in, or the network of the
@@ -236,6 +256,10 @@ impl NetworkAttachment {
             id: None,
         }
     }
+}
+
+fn gives_address(network: &str) -> bool {
+    !matches!(network, "host" | "none")
 }
 
 /// Returns the other container whose network is shared in a network mode such as `container:NAME`.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 
-use bollard::models::{PortMap, PortSummary, PortSummaryTypeEnum};
+use bollard::models::{HostConfig, PortMap, PortSummary, PortSummaryTypeEnum};
 
 /// The addresses at which other hosts reach a container's ports.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -42,6 +42,34 @@ impl PublishedPorts {
         match self {
             Self::At(addresses) => addresses,
             Self::None | Self::Everywhere | Self::Own(_) => &[],
+        }
+    }
+}
+
+/// The way in which a container's settings let TCP connections from the host's network in.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Exposure {
+    /// Only an inspection shows the settings.
+    #[default]
+    Uninspected,
+    /// It uses the host's network.
+    Host,
+    /// It asks for no published port.
+    Closed,
+    /// It asks for a published port, or may get connections in another way.
+    Open,
+}
+
+impl Exposure {
+    pub(crate) fn new(config: &HostConfig) -> Self {
+        if config.network_mode.as_deref() == Some("host") {
+            return Self::Host;
+        }
+        let mut ports = config.port_bindings.iter().flat_map(|ports| ports.keys());
+        if config.publish_all_ports == Some(true) || ports.any(|port| !port.ends_with("/udp")) {
+            Self::Open
+        } else {
+            Self::Closed
         }
     }
 }

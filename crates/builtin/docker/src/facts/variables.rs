@@ -8,6 +8,7 @@ use saphyr_parser::{Event, Parser};
 use serde_json::Value;
 
 use crate::facts::image::ImageDefaults;
+use crate::facts::proxy;
 
 /// The nginx-proxy environment variables of a container.
 #[derive(Clone, Default, PartialEq, Eq)]
@@ -97,7 +98,8 @@ impl fmt::Debug for NginxProxyVariables {
     }
 }
 
-/// Removes all other variables from the response to an inspection, before it is copied any further.
+/// Removes the variables from the response to an inspection, before it is copied any further. Only those of
+/// nginx-proxy stay, and those that identify a proxy and its configuration file.
 ///
 /// # Errors
 ///
@@ -105,8 +107,11 @@ impl fmt::Debug for NginxProxyVariables {
 pub(crate) fn remove_others(inspection: &[u8]) -> Result<Vec<u8>, serde_json::Error> {
     let mut container: Value = serde_json::from_slice(inspection)?;
     if let Some(Value::Array(entries)) = container.pointer_mut("/Config/Env") {
-        let none = NginxProxyVariables::default();
-        entries.retain(|entry| NginxProxyVariables::from_environment(entry.as_str()) != none);
+        entries.retain(|entry| {
+            let entry = entry.as_str().unwrap_or_default();
+            let name = entry.split_once('=').map_or(entry, |(name, _)| name);
+            matches!(name, VIRTUAL_HOST | MULTIPORTS) || proxy::is_used_variable(name)
+        });
     }
     serde_json::to_vec(&container)
 }
