@@ -32,6 +32,7 @@ use crate::engine::{events, image, inspection, lenient, list, relay};
 use crate::facts::event::ContainerEvent;
 use crate::facts::image::{ImageDefaults, ImageId, ImageInspectResult};
 use crate::facts::network::LanNetworks;
+use crate::facts::ports::Exposure;
 use crate::facts::{ContainerFacts, ContainerId, ContainerInspectResult, short_id, variables};
 
 const LIST_TIMEOUT: Duration = Duration::from_secs(30);
@@ -93,6 +94,14 @@ pub(crate) struct EngineClient {
     tasks: Tasks,
     /// Notified when the response to `/events` begins.
     subscribed: Arc<Notify>,
+}
+
+/// The driver of a network.
+#[derive(Debug)]
+pub(crate) struct NetworkDriver {
+    /// The ID or the name of the network.
+    pub(crate) id: String,
+    pub(crate) driver: String,
 }
 
 impl EngineClient {
@@ -170,10 +179,10 @@ impl EngineClient {
     }
 
     /// Lists the containers that are running, paused, restarting or created, and for which `is_kept`
-    /// is true.
+    /// is true. That function may also remove facts.
     pub(crate) async fn list_live(
         &self,
-        mut is_kept: impl FnMut(&ContainerFacts) -> bool,
+        mut is_kept: impl FnMut(&mut ContainerFacts) -> bool,
     ) -> Result<Vec<ContainerFacts>, EngineError> {
         let mut list = self.list_where("status", &LIVE_STATES, &mut is_kept).await;
         for states in FALLBACK_STATES {
@@ -244,15 +253,16 @@ impl EngineClient {
         &self,
         name: &str,
         values: &[&str],
-        mut is_kept: impl FnMut(&ContainerFacts) -> bool,
+        mut is_kept: impl FnMut(&mut ContainerFacts) -> bool,
     ) -> Result<Vec<ContainerFacts>, EngineError> {
         let filters = serde_json::to_string(&HashMap::from([filter(name, values)]))?;
         let filters: String = form_urlencoded::byte_serialize(filters.as_bytes()).collect();
         let list = self
             .clone()
             .read_list(format!("{ALL_CONTAINERS}&filters={filters}"))
-            .try_fold(Vec::new(), |mut list, batch| {
-                list.extend(batch.into_iter().filter(&mut is_kept));
+            .try_fold(Vec::new(), |mut list, mut batch| {
+                batch.retain_mut(&mut is_kept);
+                list.extend(batch);
                 ready(Ok(list))
             });
         timeout(LIST_TIMEOUT, list)
@@ -270,26 +280,41 @@ impl EngineClient {
 
     /// Adds IPv6 for Podman, which reports only 0.0.0.0 for a port that it forwards in both families.
     fn correct_ports(&self, facts: &mut ContainerFacts) {
-        if let Some(networks) = &mut facts.networks
-            && self.connection.is_podman()
-        {
+        if !self.connection.is_podman() {
+            return;
+        }
+        if let Some(networks) = &mut facts.networks {
             networks.extend_ipv4_wildcard();
+        }
+        // Podman also passes the listening sockets of systemd on to a container.
+        if facts.exposure == Exposure::Closed {
+            facts.exposure = Exposure::Open;
         }
     }
 
-    /// Returns the IDs of the macvlan and ipvlan networks, and their names, which Podman before 2025
-    /// reports as IDs.
+    /// Returns the IDs and the names of the macvlan and ipvlan networks.
     pub(crate) async fn lan_networks(&self) -> Result<Vec<String>, EngineError> {
-        match self.docker_lan_networks().await {
+        let networks = self.network_drivers().await?;
+        Ok(networks
+            .into_iter()
+            .filter(|network| LanNetworks::is_driver(&network.driver))
+            .map(|network| network.id)
+            .collect())
+    }
+
+    /// Returns the driver of each network under its ID, and under its name, which Podman before 2025
+    /// reports as the ID.
+    pub(crate) async fn network_drivers(&self) -> Result<Vec<NetworkDriver>, EngineError> {
+        match self.docker_network_drivers().await {
             // Podman 4 reads all containers for this list, and fails if its storage has lost one.
             Err(error) if error.is_from_engine() && self.connection.is_podman() => {
-                self.podman_lan_networks().await
+                self.podman_network_drivers().await
             }
             networks => networks,
         }
     }
 
-    async fn podman_lan_networks(&self) -> Result<Vec<String>, EngineError> {
+    async fn podman_network_drivers(&self) -> Result<Vec<NetworkDriver>, EngineError> {
         #[derive(Deserialize)]
         struct Network {
             id: String,
@@ -303,25 +328,20 @@ impl EngineClient {
         let networks: Vec<Network> = serde_json::from_slice(&body)?;
         Ok(networks
             .into_iter()
-            .filter(|network| LanNetworks::is_driver(&network.driver))
-            .flat_map(|network| [network.id, network.name])
+            .flat_map(|network| NetworkDriver::under([network.id, network.name], network.driver))
             .collect())
     }
 
-    async fn docker_lan_networks(&self) -> Result<Vec<String>, EngineError> {
+    async fn docker_network_drivers(&self) -> Result<Vec<NetworkDriver>, EngineError> {
         let docker = self.docker_on(self.connection.with_own_prefix(), Ok);
-        let mut networks =
+        let networks =
             complete(NETWORKS_TIMEOUT, docker.list_networks(None), lenient::list).await?;
-        networks.retain(|network| {
-            network
-                .driver
-                .as_deref()
-                .is_some_and(LanNetworks::is_driver)
-        });
         Ok(networks
             .into_iter()
-            .flat_map(|network| [network.id, network.name])
-            .flatten()
+            .flat_map(|network| {
+                let ids = network.id.into_iter().chain(network.name);
+                NetworkDriver::under(ids, network.driver.unwrap_or_default())
+            })
             .collect())
     }
 
@@ -418,6 +438,16 @@ impl EngineClient {
                     adapt(connection.fetch(&target).await?)?.into()
                 ]))
             }
+        })
+    }
+}
+
+impl NetworkDriver {
+    /// Returns one entry for each of the `ids` of a network.
+    fn under(ids: impl IntoIterator<Item = String>, driver: String) -> impl Iterator<Item = Self> {
+        ids.into_iter().map(move |id| Self {
+            id,
+            driver: driver.clone(),
         })
     }
 }

@@ -19,6 +19,7 @@ mod index;
 mod inspections;
 mod lists;
 mod pending_check;
+mod proxies;
 mod refusals;
 pub(crate) mod stopped_lists;
 
@@ -29,6 +30,7 @@ use std::time::Instant;
 use self::container::{InspectionState, MirroredContainer};
 use self::index::MirrorIndex;
 use self::lists::ListRequest;
+use self::proxies::MirroredProxies;
 use self::refusals::RefusedInspectionBackoff;
 use self::stopped_lists::PendingStoppedList;
 use crate::facts::network::{ContainerNetworks, LanNetworks};
@@ -43,6 +45,7 @@ pub(crate) struct EngineMirror {
     services: BTreeMap<ContainerId, Arc<ContainerFacts>>,
     index: MirrorIndex,
     pub(crate) lan_networks: LanNetworks,
+    pub(crate) proxies: MirroredProxies,
     /// The running containers that share the network of another one.
     sharing: BTreeSet<ContainerId>,
     /// The times at which containers may need an inspection.
@@ -100,7 +103,7 @@ pub(crate) struct MirrorUpdate {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ContainerInspectRequest {
     pub(crate) id: ContainerId,
-    /// Whether it only reads the ports of a stopped container, for which no name waits.
+    /// Whether it only reads the ports of a stopped container or the details of a proxy, for which no name waits.
     pub(crate) is_background: bool,
     generation: u64,
 }
@@ -168,6 +171,7 @@ impl EngineMirror {
         self.refusals = RefusedInspectionBackoff::default();
         for container in self.containers.values_mut() {
             container.inspection = InspectionState::Idle;
+            container.obstacle = None;
             container.exited_at = None;
             container.is_stale |= self.needs.aliases;
             self.index.update(container, self.needs);
@@ -189,6 +193,8 @@ impl EngineMirror {
             .entry(Arc::clone(id))
             .or_insert_with(|| MirroredContainer::new(id));
         let mut facts = ContainerFacts::clone(&container.facts);
+        let concerned_proxies = container.concerns_proxies();
+        let awaited_details = container.awaits_proxy_details();
         change(container, &mut facts);
 
         if is_new && self.containers.len() > MAX_CONTAINERS {
@@ -208,6 +214,8 @@ impl EngineMirror {
             self.sharing.remove(id);
         }
 
+        self.proxies.admit(&mut facts);
+
         let before = Arc::clone(&container.facts);
         update
             .inspect
@@ -217,25 +225,47 @@ impl EngineMirror {
             let first = self.deferred.map_or(now, |period| period.first);
             self.deferred = Some(DeferralPeriod { first, latest: now });
         }
-        if is_new || !Arc::ptr_eq(&before, &container.facts) {
+        let has_changed = is_new || !Arc::ptr_eq(&before, &container.facts);
+        if has_changed {
             update.changed.insert(Arc::clone(&before.id));
+        }
+        if concerned_proxies || container.concerns_proxies() {
+            self.proxies.has_changed |=
+                has_changed || awaited_details != container.awaits_proxy_details();
         }
     }
 
     /// Copies the networks of containers to those that share them.
     fn share_networks(&mut self, now: Instant, update: &mut MirrorUpdate) {
         for id in self.sharing.clone() {
-            let networks = self.get(&id).and_then(|facts| self.shared_networks(facts));
+            let Some(sharer) = self.get(&id) else {
+                continue;
+            };
+            let owner = self.network_owner(sharer);
+            let networks = match owner {
+                Some(owner) => owner.networks.clone(),
+                None => Some(ContainerNetworks::default()),
+            };
+            if let Some(owner) = owner
+                && sharer.proxy.is_some()
+            {
+                let owner = Arc::clone(&owner.id);
+                self.edit(&owner, now, update, |container, _| {
+                    container.owns_proxy_network = true;
+                });
+            }
             self.edit(&id, now, update, |_, facts| facts.networks = networks);
         }
     }
 
-    /// Returns the networks of the container at the end of a chain of shared networks. There are none
-    /// if a container in the chain does not run.
-    fn shared_networks<'a>(&'a self, mut owner: &'a ContainerFacts) -> Option<ContainerNetworks> {
+    /// Returns the container at the end of a chain of shared networks, unless one in the chain does not run.
+    pub(crate) fn network_owner<'a>(
+        &'a self,
+        mut owner: &'a ContainerFacts,
+    ) -> Option<&'a ContainerFacts> {
         for _ in 0..=MAX_SHARING_DEPTH {
             let Some(host) = owner.network_host.as_deref() else {
-                return owner.networks.clone();
+                return Some(owner);
             };
             let mut all = self.containers.values().map(|container| &container.facts);
             match self
@@ -246,6 +276,6 @@ impl EngineMirror {
                 _ => break,
             }
         }
-        Some(ContainerNetworks::default())
+        None
     }
 }

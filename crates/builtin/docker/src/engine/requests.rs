@@ -3,6 +3,7 @@
 pub(crate) mod images;
 pub(crate) mod inspections;
 pub(crate) mod lists;
+pub(crate) mod networks;
 pub(crate) mod service_lists;
 pub(crate) mod stopped_lists;
 
@@ -12,5 +13,6 @@ pub(crate) struct EngineRequests {
     pub(crate) stopped: stopped_lists::StoppedListScheduler,
     pub(crate) inspections: inspections::ContainerInspectQueue,
     pub(crate) images: images::ImageInspector,
+    pub(crate) networks: networks::NetworkListRequest,
     pub(crate) services: service_lists::ServiceListScheduler,
 }

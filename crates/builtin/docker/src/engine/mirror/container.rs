@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use super::pending_check::PendingHealthCheck;
+use super::proxies::InspectionObstacle;
 use super::{ContainerInspectRequest, MirrorNeeds};
 use crate::facts::image::ContainerImage;
 use crate::facts::{ContainerFacts, ContainerId, HealthStatus, ProcessState};
@@ -20,6 +21,9 @@ pub(super) struct MirroredContainer {
     pub(super) skips_bindings: bool,
     /// Whether its names depend on its image, whose ID no event has.
     pub(super) needs_image_id: bool,
+    /// Whether a container that concerns proxies shares its network, or has done so.
+    pub(super) owns_proxy_network: bool,
+    pub(super) obstacle: Option<InspectionObstacle>,
     pub(super) pending_check: Option<Box<PendingHealthCheck>>,
     pub(super) inspection: InspectionState,
     /// The mirror's generation at the container's last event.
@@ -53,7 +57,7 @@ pub(super) enum InspectionState {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum InspectionNeed {
     None,
-    /// Only the ports of a stopped container are unknown, for which no name waits.
+    /// Only the ports of a stopped container or the details of a proxy are unknown, for which no name waits.
     Background,
     /// Only the networks and ports of a running container are unknown, which a list also shows.
     Deferrable,
@@ -139,6 +143,7 @@ impl MirroredContainer {
                 facts.networks = None;
                 facts.ports = Vec::new();
                 facts.is_paused = false;
+                self.obstacle = None;
             }
         }
         facts.details.take_if(|_| !needs.details);
@@ -207,7 +212,7 @@ impl MirroredContainer {
                 InspectionNeed::Urgent
             };
         }
-        if self.lacks_bindings(facts, needs) {
+        if self.lacks_bindings(facts, needs) || self.lacks_proxy_details(facts) {
             return InspectionNeed::Background;
         }
         InspectionNeed::None

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::container::{InspectionState, MirroredContainer};
+use super::proxies::InspectionObstacle;
 use super::{ContainerInspectRequest, DeferralPeriod, EngineMirror, MirrorUpdate};
 use crate::facts::{
     ContainerFacts, ContainerId, ContainerInspectResult, HealthStatus, ProcessState, WorkloadKind,
@@ -234,9 +235,16 @@ impl MirroredContainer {
                 self.inspection = state_after_failure(&outcome, failures, now);
                 self.is_stale &= !is_current;
             }
-            // Give up on the ports of this stopped container, and assume that it has none.
             failure if request.is_background && !is_retried_in_background(&failure, failures) => {
-                facts.bindings = Some(Vec::new());
+                if facts.is_running() {
+                    self.obstacle = Some(match failure {
+                        ContainerInspectResult::Failed => InspectionObstacle::Failed,
+                        _ => InspectionObstacle::Refused,
+                    });
+                } else {
+                    // Give up on the ports of this stopped container, and assume that it has none.
+                    facts.bindings = Some(Vec::new());
+                }
             }
             failure => {
                 // A proxy may still allow the list.
@@ -248,8 +256,8 @@ impl MirroredContainer {
     }
 }
 
-/// Returns whether to keep asking for the ports of a stopped container. An engine may never be able
-/// to inspect a broken one.
+/// Returns whether to repeat an inspection for which no name waits. An engine may never be able to
+/// inspect a broken container.
 fn is_retried_in_background(failure: &ContainerInspectResult, failures: u32) -> bool {
     matches!(failure, ContainerInspectResult::Failed) && failures < MAX_BACKGROUND_RETRIES
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::container::MirroredContainer;
+use super::proxies::InspectionObstacle;
 use super::{EngineMirror, MirrorUpdate};
 use crate::facts::{ContainerFacts, ContainerId, ProcessState, WorkloadKind};
 
@@ -36,6 +37,7 @@ impl EngineMirror {
             .unwrap_or_else(|| self.list_request(now));
         self.responded_at.insert(WorkloadKind::Container, now);
         self.first_ignored.remove(&WorkloadKind::Container);
+        self.proxies.is_over_limit = false;
         self.forget_removed(request);
         self.mark_unlisted(&list, request, now, &mut update);
 
@@ -175,6 +177,8 @@ impl MirroredContainer {
         self.last_event = 0;
         self.is_unlisted = false;
         self.is_stale &= facts.is_running();
+        self.obstacle
+            .take_if(|obstacle| *obstacle == InspectionObstacle::Failed);
         self.hurry(now);
         // Neither a list nor an inspection shows its networks.
         if self.inspection.has_failed() {

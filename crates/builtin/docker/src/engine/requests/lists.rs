@@ -1,5 +1,6 @@
 //! Schedules requests for the list of an engine's running and created containers.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures_util::future::BoxFuture;
@@ -9,6 +10,7 @@ use crate::engine::client::EngineClient;
 use crate::engine::error::EngineError;
 use crate::facts::ContainerFacts;
 use crate::inventory::admission::{ListAdmission, MemoryRefusal};
+use crate::proxies::selection::{ProxySelection, list_filter};
 
 /// The scheduler of container list requests on one engine connection. Only one request is in flight
 /// at a time.
@@ -56,12 +58,22 @@ impl ContainerListScheduler {
         }
     }
 
-    /// Starts a list request.
-    pub(crate) fn begin(&mut self, client: &EngineClient, mut admission: ListAdmission) {
+    /// Starts a list request. Only the containers of `selection` keep their program and their mounts.
+    pub(crate) fn begin(
+        &mut self,
+        client: &EngineClient,
+        mut admission: ListAdmission,
+        selection: Option<Arc<ProxySelection>>,
+    ) {
         let client = client.clone();
         let with_networks = self.with_networks;
         self.pending = Some(Box::pin(async move {
-            let containers = client.list_live(|facts| admission.admits(facts)).await?;
+            let mut filter = list_filter(selection);
+            let is_kept = |facts: &mut ContainerFacts| {
+                filter(facts);
+                admission.admits(facts)
+            };
+            let containers = client.list_live(is_kept).await?;
             let lan_networks = if with_networks {
                 client.lan_networks().await
             } else {
