@@ -11,6 +11,8 @@
 //! rows it has, and why. [`inventory`] keeps the verdicts, and the task in [`source`] sends what
 //! differs. Other tasks read a [`snapshot`] of the verdicts, which [`reports`] puts into words.
 //!
+//! [`proxies`] describes the containers of reverse proxies to the readers of their sites.
+//!
 //! The crate knows nothing about zones, the cluster protocol or other sources.
 
 #![forbid(unsafe_code)]
@@ -22,6 +24,7 @@ mod escape;
 mod facts;
 mod inventory;
 mod naming;
+mod proxies;
 mod recreated;
 mod reports;
 mod snapshot;

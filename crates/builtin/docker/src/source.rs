@@ -29,6 +29,8 @@ use crate::config::DockerConfig;
 use crate::engine::client::EngineClient;
 use crate::facts::{ContainerFacts, ContainerInspectResult};
 use crate::naming::names::covers;
+use crate::proxies::ProxyPublisher;
+use crate::proxies::variables::EngineVariables;
 use crate::snapshot::{EngineAddresses, EngineSnapshot, PortSelection};
 use crate::verdict::Verdict;
 
@@ -78,7 +80,16 @@ impl DockerHandle {
         }
         let config = Arc::new(config);
         let sink = DockerRecordSink::new(&config, batches, metrics, state, is_connected);
-        let watcher = EngineWatcher::new(Arc::clone(&config), sink, received, tasks.clone());
+        let registration = config.proxies.register_engine(Arc::new(EngineVariables {
+            endpoint: config.endpoint.clone(),
+            tasks: tasks.clone(),
+        }));
+        let published = previous
+            .as_ref()
+            .map(|previous| &*previous.published_proxies);
+        let proxies = ProxyPublisher::new(registration, &config, published);
+        let watcher =
+            EngineWatcher::new(Arc::clone(&config), sink, proxies, received, tasks.clone());
         let changes = watcher.changes.subscribe();
         tasks.spawn_to_end(watcher.run(previous));
         Self {
