@@ -1,7 +1,11 @@
 //! Tests of `proxy-names`. Those of the two formats compare it with the real Caddy and nginx.
 
 mod caddy;
+mod container;
+mod explained;
+mod members;
 mod nginx;
+mod oracle;
 mod variables;
 
 use std::fs;
