@@ -14,6 +14,7 @@ mod misspelled;
 mod problems;
 mod publish;
 pub(crate) mod rules;
+mod sites;
 mod target;
 mod ttl;
 pub(crate) mod web;
@@ -30,6 +31,7 @@ pub(crate) use self::misspelled::MisspelledTargetLabel;
 pub(crate) use self::problems::IgnoredLabelValues;
 use self::problems::bounded;
 pub(crate) use self::publish::ContainerPublishRequest;
+pub(crate) use self::sites::LabelSite;
 pub use self::target::TARGET_LABEL;
 use self::target::read_target;
 pub(crate) use self::target::{ContainerDnsTarget, MAX_TARGETS, missing_network_problem};
@@ -56,6 +58,8 @@ pub(crate) struct ParsedContainerLabels {
     pub(crate) explicit_count: usize,
     /// The names that a reverse proxy serves for the container, whether or not they are in `names`.
     pub(crate) proxied: Vec<Name>,
+    /// The sites behind those of `names` that only the labels and variables of reverse proxies provide.
+    pub(crate) sites: Vec<LabelSite>,
     /// Whether Compose created the container for a single command, with the labels of a service.
     pub(crate) is_one_off: bool,
     /// The target of the names, or `None` for the default target.
@@ -105,6 +109,8 @@ pub(crate) struct LabelParseOptions<'a> {
 struct ContainerNameCollector<'r> {
     request: &'r mut ParsedContainerLabels,
     seen: HashSet<Name>,
+    /// The names that reverse proxies have provided, and no pattern has repeated.
+    site_names: HashSet<Name>,
     max_names: usize,
     /// The number of names of the current label that exceeded the limit.
     excess: usize,
@@ -187,6 +193,7 @@ impl<'r> ContainerNameCollector<'r> {
         Self {
             request,
             seen: HashSet::new(),
+            site_names: HashSet::new(),
             max_names,
             excess: 0,
         }
@@ -252,6 +259,13 @@ impl<'r> ContainerNameCollector<'r> {
             }
             self.finish_label(label.key);
         }
+        for host in caddy::spared_hosts(facts, prefix) {
+            match Name::from_host(&host) {
+                Ok(name) => self.add(name),
+                Err(reason) => self.request.problems.add(prefix, &host, reason),
+            }
+        }
+        self.finish_label(prefix);
     }
 
     /// Reads the hosts in the environment variables of nginx-proxy. Messages never quote anything
@@ -320,6 +334,7 @@ impl<'r> ContainerNameCollector<'r> {
     /// Adds a name unless it is a duplicate or exceeds the limit.
     fn add(&mut self, name: Name) {
         if self.seen.contains(&name) {
+            self.site_names.remove(&name);
             return;
         }
         if self.request.names.len() >= self.max_names {
@@ -358,7 +373,9 @@ fn read_names(
         }
     }
     if allows_implicit_names {
+        let own_count = names.request.names.len();
         names.read_proxies(facts, options);
+        names.site_names = names.request.names[own_count..].iter().cloned().collect();
     }
     names.request.explicit_count = names.request.names.len();
     if let Some(derived) = options.derived
@@ -366,6 +383,7 @@ fn read_names(
     {
         names.derive(facts, derived);
     }
+    names.request.sites = sites::read(facts, options, &names.site_names);
 }
 
 /// Returns the names that reverse proxies serve for the container. The labels of Traefik and Caddy

@@ -1,13 +1,14 @@
 //! Converts a container's label request into table rows and desired records.
 
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use portolan_proto::{Name, Rdata};
 use portolan_table::{DesiredRecord, PublishPrecedence, RecordPriority, RecordRow};
 
 use crate::config::DockerConfig;
 use crate::naming::labels::{
-    ContainerDnsTarget, ContainerPublishRequest, HealthCheckLabel, ParsedContainerLabels,
+    ContainerDnsTarget, ContainerPublishRequest, HealthCheckLabel, LabelSite, ParsedContainerLabels,
 };
 use crate::naming::names::{PackedNames, covers};
 
@@ -21,6 +22,8 @@ pub(crate) struct ContainerRecords {
     explicit_count: u32,
     /// The names that a reverse proxy serves for the container, if there are any.
     proxied: Option<PackedNames>,
+    /// The sites behind the names that only a reverse proxy's labels provide, if there are any.
+    sites: Option<Arc<[LabelSite]>>,
     /// Whether Compose created the container for a single command, with the labels of a service.
     is_one_off: bool,
     /// The target of the names, or `None` for the default target.
@@ -59,6 +62,7 @@ impl ContainerRecords {
             names: PackedNames::new(&request.names),
             explicit_count: u32::try_from(request.explicit_count).unwrap_or(u32::MAX),
             proxied: (!request.proxied.is_empty()).then(|| PackedNames::new(&request.proxied)),
+            sites: (!request.sites.is_empty()).then(|| request.sites.as_slice().into()),
             is_one_off: request.is_one_off,
             target: request.target.clone().map(Box::new),
             check: request.check.clone().map(Box::new),
@@ -79,6 +83,32 @@ impl ContainerRecords {
             names: PackedNames::new(&all),
             ..self.clone()
         }
+    }
+
+    /// Returns these records without the explicit names that are `unwanted`.
+    pub(crate) fn without(&self, unwanted: impl Fn(&Name) -> bool) -> Self {
+        let mut names: Vec<_> = self.written().filter(|name| !unwanted(name)).collect();
+        let explicit_count = u32::try_from(names.len()).unwrap_or(u32::MAX);
+        names.extend(self.derived());
+        let has_published_names = self
+            .published
+            .iter()
+            .any(|published| !published.records.is_empty());
+        Self {
+            names: PackedNames::new(&names),
+            explicit_count,
+            has_rows: self.has_rows && (!names.is_empty() || has_published_names),
+            ..self.clone()
+        }
+    }
+
+    /// Returns the sites whose names lead to their proxy, sorted by name. There are none if the user has
+    /// said where the names point.
+    pub(crate) fn sites(&self, config: &DockerConfig) -> &[LabelSite] {
+        if self.target.is_some() || config.settings.own_networks.is_some() {
+            return &[];
+        }
+        self.sites.as_deref().unwrap_or_default()
     }
 
     pub(crate) fn names(&self) -> &PackedNames {
@@ -392,8 +422,6 @@ impl ContainerRecords {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
     use portolan_table::TableLayerId;
 
     use super::*;

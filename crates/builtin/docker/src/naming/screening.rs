@@ -47,6 +47,12 @@ pub(crate) fn read(
         }
     }
 
+    let is_allowed = |name: &Name| {
+        let verdict = screen_name(name, destination, zones);
+        verdict.and_then(NameScreeningVerdict::refusal).is_none()
+    };
+    request.sites.retain(|site| is_allowed(&site.name));
+
     // These names are not served here, and a publisher changes only its own zones.
     if let Some(published) = &mut request.published {
         published.records.retain(|record| {

@@ -3,10 +3,16 @@
 //! `caddy` and `caddy_N` contain site addresses. A suffix after a dot is a Caddyfile directive, of
 //! which only host matchers provide names.
 
+mod blocks;
+mod directives;
+mod sites;
+
 use std::borrow::Cow;
 
+use portolan_sites::caddy::DirectiveKind;
 use portolan_text::words;
 
+pub(super) use self::sites::{read_sites, spared_hosts};
 use super::problems::MAX_LABEL_TEXT;
 use crate::facts::ContainerNamingInputs;
 
@@ -77,7 +83,10 @@ fn kind(key: &str, prefix: &str) -> Option<CaddyLabelKind> {
     let Some(directive) = directive else {
         return Some(CaddyLabelKind::Site);
     };
-    let mut parts = directive.split('.').map(without_numbers);
+    let mut parts = directive
+        .split('.')
+        .map(without_numbers)
+        .skip_while(|part| DirectiveKind::of(part).has_directives());
     let is_matcher = parts.next()?.starts_with('@');
     match (is_matcher, parts.next(), parts.next()) {
         (true, None, _) => Some(CaddyLabelKind::Matcher),
@@ -125,8 +134,8 @@ fn read<'a>(key: &'a str, text: &str) -> CaddyLabelHosts<'a> {
 /// Returns the host name in a site address, or `None` for IP addresses, `localhost` and catch-all
 /// addresses.
 fn host(address: &str) -> Option<&str> {
-    // A name in parentheses is a snippet, not an address.
-    if address.starts_with('(') {
+    // A name in parentheses is a snippet or a named route, not an address.
+    if address.trim_prefix('&').starts_with('(') {
         return None;
     }
     let rest = address.split_once("://").map_or(address, |(_, rest)| rest);
@@ -280,6 +289,16 @@ mod tests {
             ("caddy.@d.host_x", "d.lan"),
         ]);
         assert_eq!(hosts, ["a.lan", "c.lan", "b.lan"]);
+    }
+
+    #[test]
+    fn a_matcher_may_be_inside_a_route() {
+        let (hosts, _) = found(&[
+            ("caddy.route.@a.host", "a.lan"),
+            ("caddy.1_handle.route_2.@b", "host b.lan"),
+            ("caddy.reverse_proxy.@c.host", "c.lan"),
+        ]);
+        assert_eq!(hosts, ["b.lan", "a.lan"]);
     }
 
     #[test]

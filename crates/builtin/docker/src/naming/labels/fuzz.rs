@@ -11,6 +11,7 @@ use portolan_text::{NamePattern, NamePatternPlaceholder, NamePatternSegment};
 use crate::facts::details::ContainerDetails;
 use crate::facts::{ContainerNamingInputs, Labels};
 use crate::naming::labels::problems::MAX_PROBLEMS;
+use crate::naming::labels::sites::MAX_LISTENERS;
 use crate::naming::labels::{
     ContainerDnsTarget, LabelParseOptions, MAX_TARGETS, MAX_TTL, ParsedContainerLabels, read,
 };
@@ -36,6 +37,10 @@ pub fn check(input: &[u8]) -> bool {
     let distinct: HashSet<&Name> = request.names.iter().collect();
     assert_eq!(distinct.len(), request.names.len());
     request.names.iter().for_each(check_name);
+    for site in &request.sites {
+        assert!(distinct.contains(&site.name));
+        assert!((1..=MAX_LISTENERS).contains(&site.listeners.len()));
+    }
     check_record(request.target.as_ref(), request.ttl);
     if let Some(published) = &request.published {
         assert!(!request.is_publish_disabled);

@@ -1,6 +1,9 @@
 //! Finds the Traefik router rules in container labels.
 
+use std::collections::BTreeSet;
+
 use portolan_text::unquoted;
+use portolan_traefik_rule::NO_SERVICE;
 
 use crate::facts::Labels;
 
@@ -17,6 +20,18 @@ pub(crate) fn rules(labels: &Labels) -> Vec<(&str, &str)> {
         .collect();
     rules.sort_unstable();
     rules
+}
+
+/// Returns the keys, in lowercase, that the rules of the routers have which pass no request on.
+pub(super) fn rules_without_service(labels: &Labels) -> BTreeSet<String> {
+    labels
+        .iter()
+        .filter(|(_, service)| unquoted(service) == NO_SERVICE)
+        .filter_map(|(key, _)| {
+            let key = key.to_ascii_lowercase();
+            Some(format!("{}.rule", key.strip_suffix(".service")?))
+        })
+        .collect()
 }
 
 /// Returns whether the label `key` is a rule, or can disable the rules.

@@ -1,0 +1,170 @@
+//! Says what the sites in the labels of caddy-docker-proxy do, and where they listen.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use portolan_proto::Name;
+use portolan_sites::{Listener, ProxyProduct, SiteAction, caddy};
+
+use super::blocks::Block;
+use super::directives::{DirectiveReader, SiteDirectives};
+use super::{host, hosts};
+use crate::facts::ContainerNamingInputs;
+use crate::naming::labels::sites::{MAX_LISTENERS, SiteCollector};
+
+const PROXY: ProxyProduct = ProxyProduct::CaddyDockerProxy;
+
+/// The number of a site's wildcards among which an idle one is searched for.
+const MAX_SEARCHED_WILDCARDS: usize = 16;
+
+const HTTP_PORT: u16 = 80;
+const HTTPS_PORT: u16 = 443;
+
+/// Adds the sites of the labels that begin with `prefix`.
+pub(in crate::naming::labels) fn read_sites(
+    facts: ContainerNamingInputs<'_>,
+    prefix: &str,
+    sites: &mut SiteCollector<'_>,
+) {
+    // The hosts of the matchers of each site, by the number in its key.
+    let mut picked: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for label in hosts(facts, prefix) {
+        if let Some((number, _)) = label.key[prefix.len()..].split_once('.') {
+            picked.entry(number).or_default().extend(label.hosts);
+        }
+    }
+
+    for_each_site(facts, prefix, |block, site| {
+        let mut picked = picked.remove(block.key_part).unwrap_or_default();
+        picked.extend(spared_by(block, site));
+        add_site(block, site, &picked, sites);
+    });
+}
+
+/// Returns the hosts that sites serve by rejecting all others, as with `not host` and `abort`.
+pub(in crate::naming::labels) fn spared_hosts(
+    facts: ContainerNamingInputs<'_>,
+    prefix: &str,
+) -> Vec<String> {
+    let may_negate = facts.labels.iter().any(|(key, text)| {
+        key.starts_with(prefix) && (key.contains("not") || text.contains("not "))
+    });
+    let mut spared = Vec::new();
+    if may_negate {
+        for_each_site(facts, prefix, |block, site| {
+            spared.extend(spared_by(block, site))
+        });
+    }
+    spared
+}
+
+/// Calls `visit` with each block at the top level, and with its directives if they are known.
+fn for_each_site(
+    facts: ContainerNamingInputs<'_>,
+    prefix: &str,
+    mut visit: impl FnMut(&Block<'_>, Option<&SiteDirectives<'_>>),
+) {
+    let root = Block::root(facts, prefix);
+    let blocks = root.inner();
+    let mut reader = DirectiveReader::new(&blocks);
+    for block in blocks {
+        // The sites that import a snippet, also those of other containers, add to its directives.
+        let site = if block.is_definition() {
+            None
+        } else {
+            reader.read_site(block).ok()
+        };
+        visit(block, site.as_ref());
+    }
+}
+
+/// Returns the hosts that a site excludes from a matcher, if it rejects the other names below its wildcard.
+fn spared_by(block: &Block<'_>, site: Option<&SiteDirectives<'_>>) -> Vec<String> {
+    let Some(site) = site.filter(|site| !site.excluded_hosts.is_empty()) else {
+        return Vec::new();
+    };
+    let has_idle_wildcard = block
+        .arguments()
+        .filter_map(host)
+        .filter(|host| host.starts_with("*."))
+        .take(MAX_SEARCHED_WILDCARDS)
+        .any(|host| caddy::action(&site.directives, host, site.picks_names) == SiteAction::Rejects);
+    if !has_idle_wildcard {
+        return Vec::new();
+    }
+    site.excluded_hosts
+        .iter()
+        .filter_map(|word| host(word))
+        .map(str::to_owned)
+        .collect()
+}
+
+/// Adds the hosts of a site's addresses, and those that its matchers have `picked`. `site` is `None` if its
+/// directives are unknown.
+fn add_site(
+    block: &Block<'_>,
+    site: Option<&SiteDirectives<'_>>,
+    picked: &[String],
+    sites: &mut SiteCollector<'_>,
+) {
+    let mut all_listeners = BTreeSet::new();
+    let mut actions = BTreeMap::new();
+    let mut add = |host: &str, listeners: &[Listener]| {
+        let Ok(name) = Name::from_host(host) else {
+            return;
+        };
+        if sites.wants(&name) {
+            let action = actions
+                .entry(name.clone())
+                .or_insert_with(|| action(site, &name, host));
+            sites.add(name, PROXY, *action, listeners);
+        }
+    };
+
+    for address in block.arguments() {
+        let listeners = site
+            .and_then(|site| listeners(address, site))
+            .unwrap_or_else(|| vec![Listener::UNKNOWN]);
+        if let Some(host) = host(address) {
+            add(host, &listeners);
+        }
+        all_listeners.extend(listeners);
+    }
+    if !(1..=MAX_LISTENERS).contains(&all_listeners.len()) {
+        all_listeners = BTreeSet::from([Listener::UNKNOWN]);
+    }
+    let all_listeners: Vec<_> = all_listeners.into_iter().collect();
+    for host in picked {
+        add(host, &all_listeners);
+    }
+}
+
+fn action(site: Option<&SiteDirectives<'_>>, name: &Name, host: &str) -> SiteAction {
+    match site {
+        Some(site) if name.is_wildcard() => caddy::action(&site.directives, host, site.picks_names),
+        _ => SiteAction::Serves,
+    }
+}
+
+/// Returns the sockets of one address of a site, or `None` if they are unknown.
+fn listeners(address: &str, site: &SiteDirectives<'_>) -> Option<Vec<Listener>> {
+    if address.contains(['{', '}']) || site.binds.len() > MAX_LISTENERS {
+        return None;
+    }
+    let (scheme, rest) = address.split_once("://").unwrap_or(("", address));
+    let authority = rest
+        .split_once('/')
+        .map_or(rest, |(authority, _)| authority);
+    let (host, port) = match authority.rsplit_once(':') {
+        Some((host, port)) => (host, Some(port.parse().ok()?)),
+        None => (authority, None),
+    };
+    let is_https = match (scheme.to_ascii_lowercase().as_str(), port) {
+        ("http", _) | ("", Some(HTTP_PORT)) => false,
+        ("https", _) | (_, Some(HTTPS_PORT)) => true,
+        // Caddy gets a certificate by itself only for a host.
+        _ => !host.is_empty() || site.has_tls,
+    };
+    let usual_port = if is_https { HTTPS_PORT } else { HTTP_PORT };
+    let listener = Listener::at_port(port.unwrap_or(usual_port), is_https);
+    Some(caddy::listeners(site.binds.iter().copied(), listener))
+}
