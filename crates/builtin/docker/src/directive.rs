@@ -50,6 +50,8 @@ pub struct DockerSettings {
     pub caddy_labels: Vec<String>,
     /// Whether the environment variables of nginx-proxy also provide names. Default no.
     pub nginx_proxy: bool,
+    /// Whether `PROXY_ADDRESS` is set, by which the user says that the LAN reaches the reverse proxy.
+    pub is_proxy_address_stated: bool,
     /// The patterns that derive names from container metadata. Default none.
     pub names: Vec<NamePattern>,
     /// If set, names point to the container's own address in these networks instead of the host's.
@@ -116,6 +118,7 @@ impl Default for DockerSettings {
             traefik_labels: false,
             caddy_labels: Vec::new(),
             nginx_proxy: false,
+            is_proxy_address_stated: false,
             names: Vec::new(),
             own_networks: None,
             is_target_explicit: false,

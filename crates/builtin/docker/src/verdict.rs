@@ -8,6 +8,7 @@ pub(crate) mod location;
 pub(crate) mod origin;
 pub(crate) mod rows;
 mod serving;
+pub(crate) mod sites;
 pub(crate) mod state;
 
 use std::sync::Arc;
@@ -20,6 +21,7 @@ use self::hold::Hold;
 use self::location::{ContainerAddressProblem, HostState, Location};
 use self::origin::LabelOrigin;
 use self::rows::WorkloadRows;
+use self::sites::SiteDecisions;
 use self::state::{Entitlement, RowState};
 use crate::config::DockerConfig;
 use crate::facts::image::{ContainerImage, ImageId, ImageStatus};
@@ -38,8 +40,10 @@ pub(crate) struct Verdict {
     /// The engine's facts, or `None` if it knows no such container.
     pub(crate) facts: Option<Arc<ContainerFacts>>,
     pub(crate) origin: LabelOrigin,
-    /// The records that it asks for, as far as its labels were ever known.
+    /// The records that it asks for, as far as its labels were ever known, without the sites that get no name.
     pub(crate) records: Option<ContainerRecords>,
+    /// The effect of the rules for sites, if they have any.
+    pub(crate) sites: Option<Box<SiteDecisions>>,
     pub(crate) diagnostics: Option<Arc<LabelDiagnostics>>,
     pub(crate) address_fault: Option<Box<ContainerAddressProblem>>,
     pub(crate) reason: Reason,
@@ -69,7 +73,7 @@ pub(crate) enum Reason {
     NotRunning,
     /// `healthy_only` is set, and its health check has not passed.
     Unhealthy,
-    /// The engine has not reported its labels, its image, its health or its address.
+    /// The engine has not reported its labels, its image, its health, its address or its proxy.
     Pending,
 }
 
@@ -156,6 +160,7 @@ impl Verdict {
         next.address_fault = location
             .as_ref()
             .and_then(|location| location.fault.clone());
+        next.decide_sites(location.as_ref(), context);
         next.reason = next.decide_reason(location.as_ref(), context);
         next.entitlement = next.decide_entitlement(location.as_ref(), config);
         next.expected_until = next.decide_expected_until(self, context.now);
@@ -195,7 +200,7 @@ impl Verdict {
             id: Arc::clone(&self.id),
             name: Arc::clone(name),
             facts: facts.cloned(),
-            records: self.records.clone(),
+            records: self.requested_records().cloned(),
             ..Self::default()
         };
 
@@ -242,7 +247,7 @@ impl Verdict {
 
     /// Returns whether the engine has said enough to replace the rows of the previous watcher or run.
     fn may_replace_inherited_rows(&self, context: &VerdictContext<'_>) -> bool {
-        if self.awaits_image_for_rows(context.config) {
+        if self.awaits_image_for_rows(context.config) || self.awaits_proxy() {
             return false;
         }
         if context.engine.is_listed {
@@ -397,7 +402,8 @@ impl Verdict {
         };
         if !records.has_rows() {
             // An inspection may still show a name.
-            return if self.lacks_details(config) || self.origin.awaits_image() {
+            let is_incomplete = self.lacks_details(config) || self.origin.awaits_image();
+            return if is_incomplete || self.awaits_proxy() {
                 Reason::Pending
             } else {
                 Reason::Unnamed

@@ -54,7 +54,7 @@ pub struct ContainerItem {
     pub url: Option<String>,
     /// The reason why it has no name, or a fault in the labels of one that has. Only authorized requests receive it.
     pub reason: Option<String>,
-    /// The names that its reverse proxy serves and this server does not, with the remedy. Only authorized requests receive it.
+    /// The names that its reverse proxy has and this server does not serve, with the reason or the remedy. Only authorized requests receive it.
     pub hint: Option<String>,
     /// The label that would give it a name, as `KEY=VALUE`.
     pub label: Option<String>,
@@ -141,6 +141,7 @@ impl ContainerFacts {
             summary.web_port = None;
             summary.warning = None;
             summary.proxy_names.clear();
+            summary.left_out = None;
         }
         let mut names: Vec<_> = self.names.into_iter().collect();
         // Compose calls a container PROJECT-SERVICE-NUMBER, and people know the service.
@@ -195,7 +196,12 @@ impl ContainerFacts {
         let hint = if names.is_empty() {
             None
         } else {
-            proxy_hint(&summary.proxy_names)
+            summary
+                .left_out
+                .take()
+                .into_iter()
+                .chain(proxy_hint(&summary.proxy_names))
+                .reduce(|first, second| format!("{first} {second}"))
         };
         let addresses: Vec<_> = names
             .iter()

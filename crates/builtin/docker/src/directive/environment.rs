@@ -52,6 +52,7 @@ pub(super) fn apply(
             scope.error_in(position, format!("invalid NAMES_OF env var: {error}"));
         }
     }
+    docker.is_proxy_address_stated = scope.variable("PROXY_ADDRESS").is_some();
     let zones = &mut docker.allowed_zones;
     EnvOverrides { scope, position }.apply("LABEL_ALLOWED_ZONES", zones, setting::zones);
     apply_host_name(scope, position, docker);

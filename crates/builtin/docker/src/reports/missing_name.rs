@@ -1,6 +1,9 @@
 //! Says in the list of containers why one has no DNS name, or lacks one that its labels mention.
 
+use std::collections::BTreeMap;
+
 use portolan_proto::Name;
+use portolan_sites::LeftOutReason;
 use serde::{Deserialize, Serialize};
 
 use super::container_match::ContainerMatchReason;
@@ -33,6 +36,9 @@ pub(super) struct LabelReport<'a> {
 
 /// The words in the key of a label that suggest that it was meant to name its container.
 const NAMING_WORDS: [&str; 5] = ["dns", "domain", "fqdn", "host", "hostname"];
+
+/// The number of names that are listed for each reason for which sites are left out.
+const MAX_LEFT_OUT: usize = 8;
 
 impl<'a> LabelReport<'a> {
     pub(super) fn new(
@@ -68,6 +74,9 @@ impl<'a> LabelReport<'a> {
         let reason = match self.verdict.reason {
             _ if self.verdict.origin.awaits_image() => {
                 "The engine has not described its image yet. The status may say why."
+            }
+            Reason::Pending if self.verdict.awaits_proxy() => {
+                "The engine has not described its reverse proxy yet."
             }
             Reason::Pending => {
                 "The engine has not reported its labels, health or address. The status may say why."
@@ -148,10 +157,38 @@ impl<'a> LabelReport<'a> {
         })
     }
 
+    /// Describes the sites that a rule leaves out, in a sentence for each reason.
+    pub(super) fn left_out(&self) -> Option<String> {
+        let mut by_reason: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for (name, reason) in self.verdict.left_out_sites() {
+            by_reason.entry(*reason).or_default().push(name);
+        }
+        let sentences: Vec<_> = by_reason
+            .into_iter()
+            .map(|(reason, names)| describe_left_out(&names, reason))
+            .collect();
+        (!sentences.is_empty()).then(|| sentences.join(" "))
+    }
+
+    /// Returns the first site that is left out only because the LAN seems not to reach it. An idle wildcard is
+    /// not worth suggesting, since it would take the public names below it.
+    fn unreachable_site(&self) -> Option<Name> {
+        let (name, _) = self
+            .verdict
+            .left_out_sites()
+            .iter()
+            .find(|(_, reason)| *reason != LeftOutReason::IdleWildcard)?;
+        Some(name.clone())
+    }
+
     fn unnamed(&self, zone: &Name) -> MissingName {
         let settings = &self.config.settings;
         let miss = self.misses.first();
-        let reason = self.fault().unwrap_or_else(|| {
+        let known_reason = match (self.fault(), self.left_out()) {
+            (Some(fault), Some(left_out)) => Some(format!("{fault} {left_out}")),
+            (fault, left_out) => fault.or(left_out),
+        };
+        let reason = known_reason.unwrap_or_else(|| {
             let sentence = match miss.map(|miss| &miss.reason) {
                 _ if is_opted_out(self.inputs.labels) => "It has the label portolan.names=off.",
                 Some(ContainerMatchReason::NotSelected(_)) => {
@@ -173,9 +210,9 @@ impl<'a> LabelReport<'a> {
             !matches!(miss.reason, ContainerMatchReason::NotAllowed { .. })
                 && !screening::is_outside(&miss.name, &settings.allowed_zones)
         };
-        let suggested_name = miss
-            .filter(is_allowed)
-            .map(|miss| miss.name.clone())
+        let suggested_name = self
+            .unreachable_site()
+            .or_else(|| miss.filter(is_allowed).map(|miss| miss.name.clone()))
             .or_else(|| self.name_after_container(zone));
         let key = match miss.map(|miss| &miss.reason) {
             Some(ContainerMatchReason::WrongLabel(_, read)) => Some(read),
@@ -199,5 +236,21 @@ impl<'a> LabelReport<'a> {
             .map_or_else(|| "home.arpa".to_owned(), Name::to_string);
         let host = self.inputs.name.replace(['.', '_'], "-");
         Name::from_host(&format!("{:.63}.{zone}", host.trim_matches('-'))).ok()
+    }
+}
+
+fn describe_left_out(names: &[&Name], reason: LeftOutReason) -> String {
+    let mut listed: Vec<_> = names
+        .iter()
+        .take(MAX_LEFT_OUT)
+        .map(|name| name.to_string().trim_end_matches('.').to_owned())
+        .collect();
+    if names.len() > MAX_LEFT_OUT {
+        listed.push(format!("and {} more", names.len() - MAX_LEFT_OUT));
+    }
+    let listed = listed.join(", ");
+    match names {
+        [_] => format!("Its site {listed} is left out, because {reason}."),
+        _ => format!("Each of its sites {listed} is left out, because {reason}."),
     }
 }

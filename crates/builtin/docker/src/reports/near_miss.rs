@@ -35,8 +35,7 @@ pub(super) fn near_misses(
     let mut misses = Vec::new();
     let mut add = |name: Name, reason: &ContainerMatchReason| {
         if verdict
-            .records
-            .as_ref()
+            .requested_records()
             .is_none_or(|records| !records.names().contains(&name))
         {
             misses.push(NearMiss {

@@ -44,6 +44,8 @@ pub struct WorkloadSummary {
     pub warning: Option<String>,
     /// The first names that a reverse proxy serves for it, and the word in `names_of` that would add each to `names`.
     pub proxy_names: BTreeMap<String, String>,
+    /// Sentences about the sites in its labels that a rule leaves out.
+    pub left_out: Option<String>,
 }
 
 /// The port of a web application.
@@ -216,6 +218,7 @@ impl EngineSnapshot {
             ports: describe_ports(&facts.ports),
             missing: report.missing(zone),
             warning: report.fault(),
+            left_out: report.left_out(),
             proxy_names: report.proxy_names().take(MAX_LISTED).collect(),
         })
     }

@@ -4,7 +4,8 @@
 //! them. The stored records of an engine are held until it lists its containers. All other names that
 //! were local lately, also those of other members, only shorten the TTL of forwarded answers.
 //!
-//! The file also has the [recreated](crate::recreated) containers, about which the engine knows nothing.
+//! The file also has the [recreated](crate::recreated) containers, about which the engine knows nothing,
+//! and the networks of the reverse proxies, which may start later than the containers behind them.
 //!
 //! The server works without the file, so a failure to read or write it raises no problem. Stored
 //! records are never offered to publishers.
@@ -94,6 +95,13 @@ impl NameStore {
         let (mut stored, is_complete) = self.read().await.unwrap_or_default();
         for engine in &self.engines {
             let config = &engine.config;
+            // The watcher gets these before it connects, which it does once the recreated containers are restored.
+            if !self.is_reloaded
+                && let Some(networks) = stored.proxies(&config.member, &self.node)
+            {
+                let request = WatcherRequest::RecallProxies(networks.clone());
+                drop(engine.requests.send(request).await);
+            }
             config.recreated.restore(stored.recreated(&config.member));
         }
         let [layer, _] = self.layers;
@@ -193,7 +201,8 @@ impl NameStore {
             let is_current = *engine.connected.borrow() && !host_ips.is_empty();
             if is_current && let Some(snapshot) = engine.snapshot().await {
                 let stored = StoredEngine::new(snapshot.rows(), &self.node, host_ips, time)
-                    .with_recreated(config.recreated.all());
+                    .with_recreated(config.recreated.all())
+                    .with_proxies(snapshot.proxy_networks);
                 engines.push((config.member.to_string(), stored));
             }
         }

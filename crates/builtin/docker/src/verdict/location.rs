@@ -11,6 +11,7 @@ use std::net::IpAddr;
 use portolan_proto::Name;
 
 use super::Verdict;
+use super::sites::ProxyNetworks;
 use crate::config::DockerConfig;
 use crate::facts::network::{ContainerNetworks, LanNetworks};
 use crate::facts::ports::PublishedPorts;
@@ -18,15 +19,20 @@ use crate::facts::{ContainerFacts, ContainerId, ServiceFacts};
 use crate::naming::labels::{self, IgnoredLabelValues, MAX_TARGETS};
 use crate::naming::records::ContainerRecords;
 
-/// The addresses of the host, and the networks in which containers have their own.
+/// The addresses of the host, the networks in which containers have their own, and those of its proxies.
 #[derive(Debug, Default)]
 pub(crate) struct HostState {
     /// The addresses that names point to by default.
     pub(crate) addresses: Vec<IpAddr>,
+    /// The addresses that they would point to if none were configured.
+    pub(crate) detected: Vec<IpAddr>,
     pub(crate) second: Vec<IpAddr>,
     /// The names that point to a second address, by container.
     pub(crate) claims: BTreeMap<ContainerId, BTreeSet<Name>>,
     pub(crate) lan_networks: LanNetworks,
+    pub(crate) proxies: ProxyNetworks,
+    /// Whether the first description of the proxies is about to arrive.
+    pub(crate) awaits_proxies: bool,
 }
 
 /// The addresses and ports that a container had when it last ran.

@@ -1,6 +1,6 @@
 //! Builds the rows of a container or service, for the table and for the publishers.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Instant;
@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::location::{HostState, Location, Placement};
 use super::{Verdict, VerdictContext};
 use crate::config::DockerConfig;
+use crate::naming::names::PackedNames;
 use crate::naming::records::ContainerRecords;
 
 /// The rows of a container, without the marks for standby and holds.
@@ -41,6 +42,8 @@ struct Targets<'a> {
     /// The addresses of the names that the placement does not move.
     default_addresses: &'a [IpAddr],
     placement: Placement,
+    /// The addresses of the sites that do not have the default ones, each with their names.
+    moved_sites: &'a [(Vec<IpAddr>, PackedNames)],
 }
 
 impl WorkloadRows {
@@ -48,6 +51,7 @@ impl WorkloadRows {
     pub(super) fn new(
         records: &ContainerRecords,
         former_names: &[(Name, Instant)],
+        moved_sites: &[(Vec<IpAddr>, PackedNames)],
         location: &Location,
         context: &VerdictContext<'_>,
     ) -> Self {
@@ -67,6 +71,7 @@ impl WorkloadRows {
             host,
             default_addresses,
             placement: host.placement(location),
+            moved_sites,
         };
         let mut rows = Self {
             explicit: targets.build_records(
@@ -220,9 +225,25 @@ impl Targets<'_> {
         desired
     }
 
+    /// Builds the records of all names, each for its addresses.
+    fn build_records<T>(
+        &self,
+        build_for: impl Fn(&[IpAddr]) -> Vec<T>,
+        name_of: fn(&T) -> &Name,
+    ) -> Vec<T> {
+        let mut records = self.build_placed_records(&build_for, name_of);
+        for (addresses, names) in self.moved_sites {
+            let names: HashSet<_> = names.iter().collect();
+            let is_moved = |record: &T| names.contains(name_of(record));
+            records.retain(|record| !is_moved(record));
+            records.extend(build_for(addresses).into_iter().filter(is_moved));
+        }
+        records
+    }
+
     /// Builds records for the default addresses, and applies the placement to those whose name no
     /// reverse proxy serves.
-    fn build_records<T>(
+    fn build_placed_records<T>(
         &self,
         build_for: impl Fn(&[IpAddr]) -> Vec<T>,
         name_of: fn(&T) -> &Name,

@@ -132,7 +132,13 @@ impl Verdict {
         };
         let former_names = self.former_names(before, context);
         Some(Served {
-            rows: WorkloadRows::new(records, &former_names, &location, context),
+            rows: WorkloadRows::new(
+                records,
+                &former_names,
+                self.moved_sites(),
+                &location,
+                context,
+            ),
             location,
             former_names,
             ..Served::default()

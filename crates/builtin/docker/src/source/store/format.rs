@@ -19,6 +19,7 @@ use crate::facts::image::ImageDefaults;
 use crate::facts::{ContainerId, WorkloadKind};
 use crate::naming::screening::is_outside;
 use crate::verdict::rows::{RowKind, RowsBySource};
+use crate::verdict::sites::ProxyNetworks;
 
 /// The names of all directives, by the identity of their server blocks.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -43,6 +44,9 @@ pub(super) struct StoredEngine {
     /// this field to be absent, and its readers skip a field that they do not know.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     recreated: BTreeMap<String, ImageDefaults>,
+    /// The networks of the proxies that read labels. This field may be absent too.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    proxies: ProxyNetworks,
 }
 
 /// The records of a container or service in one layer.
@@ -97,6 +101,16 @@ impl StoredNames {
             .filter_map(move |block| block.engines.get(url))
             .flat_map(|engine| &engine.recreated)
             .map(|(id, copied)| (id.as_str(), copied))
+    }
+
+    /// Returns the networks of an engine's proxies that this host has stored last, for whichever block.
+    pub(super) fn proxies(&self, url: &str, node: &str) -> Option<&ProxyNetworks> {
+        self.0
+            .values()
+            .filter_map(|block| block.engines.get(url))
+            .filter(|engine| engine.node == node)
+            .max_by_key(|engine| (engine.day, engine.proxies.len()))
+            .map(|engine| &engine.proxies)
     }
 
     /// Takes the records of an engine, unless they may be old or another host has stored them.
@@ -174,6 +188,7 @@ impl StoredEngine {
             host_ips,
             sources: sources.collect(),
             recreated: BTreeMap::new(),
+            proxies: ProxyNetworks::new(),
         }
     }
 
@@ -191,6 +206,10 @@ impl StoredEngine {
             .map(|(id, copied)| (id.to_string(), copied))
             .collect();
         Self { recreated, ..self }
+    }
+
+    pub(super) fn with_proxies(self, proxies: ProxyNetworks) -> Self {
+        Self { proxies, ..self }
     }
 
     /// Returns whether no record is lost, because the host still has all of the stored addresses.

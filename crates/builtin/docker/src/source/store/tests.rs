@@ -1,6 +1,7 @@
 use std::fs;
 
 use portolan_runtime::clock::TimeOfDay;
+use portolan_sites::{ProxyNetwork, ProxyProduct};
 use portolan_table::HoldReason;
 
 use super::format::{MAX_COPIED_DEFAULTS, MAX_ENTRIES, MAX_FORMER_NAMES};
@@ -8,6 +9,7 @@ use super::*;
 use crate::config::DockerConfig;
 use crate::engine::endpoint::EngineEndpoint;
 use crate::facts::image::ImageDefaults;
+use crate::verdict::sites::ProxyNetworks;
 
 const BLOCK: &str = "dns://.:53";
 const URL: &str = "unix:///run/docker.sock";
@@ -115,6 +117,19 @@ fn a_recreated_container_with_too_many_labels_does_not_displace_the_others() {
     stored.update(BLOCK.to_owned(), std::iter::empty(), engines, after(0));
     let ids: Vec<_> = stored.recreated(URL).map(|(id, _)| id).collect();
     assert_eq!(ids, ["b"]);
+}
+
+#[test]
+fn the_networks_of_proxies_are_recalled_only_on_the_same_host() {
+    let networks = ProxyNetworks::from([(ProxyProduct::Traefik, ProxyNetwork::Bridge(Vec::new()))]);
+    let engine = engine("nas", 0).unwrap().with_proxies(networks.clone());
+    let mut stored = StoredNames::default();
+    let engines = vec![(URL.to_owned(), engine)];
+    stored.update(BLOCK.to_owned(), std::iter::empty(), engines, after(0));
+    let stored: StoredNames =
+        serde_json::from_str(&serde_json::to_string(&stored).unwrap()).unwrap();
+    assert_eq!(stored.proxies(URL, "nas"), Some(&networks));
+    assert_eq!(stored.proxies(URL, "other"), None);
 }
 
 fn sample() -> StoredNames {

@@ -24,6 +24,7 @@ const RETRY_DELAY: Duration = Duration::from_secs(5);
 pub(crate) struct HostAddressWatch {
     config: Arc<DockerConfig>,
     host_ips: watch::Receiver<Vec<IpAddr>>,
+    detected_ips: watch::Receiver<Vec<IpAddr>>,
     second_ips: watch::Receiver<Vec<IpAddr>>,
     public: watch::Receiver<PublicAddresses>,
     /// The next search for the engine's host, unless that is this host. The mutex is never
@@ -60,6 +61,7 @@ impl HostAddressWatch {
         Self {
             config: Arc::clone(config),
             host_ips: config.host_ips.clone(),
+            detected_ips: config.detected_ips.clone(),
             second_ips: config.second_ips.clone(),
             public: config.public.clone(),
             next_search: Mutex::default(),
@@ -73,6 +75,7 @@ impl HostAddressWatch {
         let search = OptionFuture::from(self.next_search.get_mut().as_mut());
         tokio::select! {
             Ok(()) = self.host_ips.changed() => {}
+            Ok(()) = self.detected_ips.changed() => {}
             Ok(()) = self.second_ips.changed() => {}
             Ok(()) = self.public.changed() => {}
             Some(result) = search => self.note_search(result),
