@@ -19,6 +19,7 @@ mod hostile;
 mod image;
 mod inherited_labels;
 pub(crate) mod joyride;
+mod label_sites;
 mod labels;
 mod lan_networks;
 mod latency;

@@ -24,6 +24,7 @@ mod ports;
 mod refusals;
 mod replacements;
 mod services;
+mod sites;
 mod stopped;
 
 #[test]
