@@ -147,8 +147,8 @@ fn a_public_alias_of_a_local_name_is_explained() -> anyhow::Result<()> {
     let expected = "keys.example.org is 192.0.2.1. Its public CNAME leads to ingress.example.org, \
                     which is also a local name, with 192.0.2.10. The upstream has followed the \
                     CNAME, so the local name is not used. -> Make keys.example.org a local name \
-                    too: add it to the container label or the hosts file line that defines \
-                    ingress.example.org.";
+                    too: add it to container proxy on this host, where ingress.example.org is \
+                    defined.";
     let resolved =
         explain::fetch_explanation(server.ports.health, "name=keys.example.org&resolve=true")?;
     ensure!(

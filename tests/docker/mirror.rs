@@ -91,29 +91,6 @@ fn the_name_of_a_proxy_is_mentioned_until_it_is_served() -> anyhow::Result<()> {
 }
 
 #[test]
-fn a_caddy_without_labels_leads_to_its_caddyfile() -> anyhow::Result<()> {
-    let engine = FakeEngine::in_temp_dir()?;
-    let control = engine.control();
-    control.put(FakeContainer {
-        image: "caddy:2".to_owned(),
-        ..FakeContainer::new("a", "other", "label")
-    });
-    let server = start(&engine, "", "caddy")?;
-    let await_hints = |is_expected: bool| {
-        eventually(|| {
-            for arguments in [&["containers"][..], &["explain", "wiki.example.org"]] {
-                let output = command(&server, arguments)?;
-                ensure!(output.contains("PROXY_FILES") == is_expected, "{output}");
-            }
-            Ok(())
-        })
-    };
-    await_hints(true)?;
-    control.run(FakeContainer::new("b", "caddy", "blog.example.org"));
-    await_hints(false)
-}
-
-#[test]
 fn a_name_from_a_pattern_takes_over_one_that_is_held_for_an_absent_engine() -> anyhow::Result<()> {
     let mut old = FakeEngine::in_temp_dir()?;
     let new = FakeEngine::in_temp_dir()?;

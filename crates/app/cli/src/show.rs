@@ -33,7 +33,7 @@ pub fn show_explanation(explanation: &QueryExplanation) -> Vec<String> {
             AnswerCause::Misspelled => "Similar name",
             _ => "Note",
         };
-        lines.push(format!("{label}: {}", near.text));
+        lines.push(format!("{label}: {}", near.note()));
     }
     for problem in explanation.other_problems() {
         let title = format!("Related problem: {}", problem.title);

@@ -34,6 +34,7 @@ pub(crate) fn start(
         clients: services.clients.clone(),
         settings: services.settings.clone(),
         clusters: services.cluster.active.clone(),
+        proxies: services.sources.for_sources.proxies.clone(),
         redact: crate::load::redact,
     });
     let tasks = &services.tasks;

@@ -84,12 +84,15 @@ impl ActiveConfig {
 }
 
 impl ActiveConfigSnapshot {
-    /// Returns whether a source reads the files of a reverse proxy.
-    pub(crate) fn reads_proxy_files(&self) -> bool {
-        self.sources
-            .iter()
-            .flat_map(|source| source.definition.kinds)
-            .any(|kind| is_site_kind(kind))
+    /// Iterates over the sources that read the files of a reverse proxy.
+    pub(crate) fn proxy_file_sources(&self) -> impl Iterator<Item = &RecordSourceInfo> {
+        self.sources.iter().filter(|source| {
+            source
+                .definition
+                .kinds
+                .iter()
+                .any(|kind| is_site_kind(kind))
+        })
     }
 
     /// Returns whether any server block keeps the addresses of a local name from strangers.

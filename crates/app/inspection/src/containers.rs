@@ -4,7 +4,9 @@
 //! of the engines add the rest.
 
 mod item;
+mod left_out;
 mod sites;
+mod unread_proxies;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -23,6 +25,7 @@ use serde::{Deserialize, Serialize};
 
 use self::item::ContainerFacts;
 pub use self::item::{ContainerItem, ContainerList};
+pub use self::left_out::LeftOutSummary;
 pub use self::sites::SiteItem;
 use crate::active::ActiveConfigSnapshot;
 use crate::records::hidden::TableRecordsOfName;
@@ -39,8 +42,10 @@ pub struct EngineContainers {
     pub host: String,
     /// The containers, or `None` if the engine has not replied.
     pub containers: Option<Vec<WorkloadSummary>>,
-    /// Whether the sites of Caddy are expected in labels, but seem to be in a Caddyfile that is not read.
-    pub has_unread_caddyfile: bool,
+    /// A hint for each proxy of the member whose files are not read. Only its first engine has them.
+    pub unread_proxies: Vec<String>,
+    /// The first sites in the member's files that a rule leaves out. Only its first engine has them.
+    pub left_out_sites: Vec<LeftOutSummary>,
 }
 
 /// The host, the name and the short ID of a container. Cloned machines have the same IDs.
@@ -49,6 +54,9 @@ type ContainerKey = (String, String, String);
 /// The most memory that the list takes for a source of containers or sites, and for each of its rows.
 const SOURCE_BYTES: usize = 1_500;
 const ROW_BYTES: usize = 800;
+
+/// The maximum number of left-out sites that a member reports, so that its reply still has room for its containers.
+const MAX_REPORTED_SITES: usize = 200;
 
 impl ServerView {
     /// Checks that the list of all containers and sites fits into the memory.
@@ -60,7 +68,10 @@ impl ServerView {
         let Some(listing) = self.list_rows().await else {
             return Ok(());
         };
-        let checked = scan::run(move || GrowthBudget::check(memory_of_all(&listing)));
+        let left_out = self.active_config.load().count_left_out_sites();
+        let checked = scan::run(move || {
+            GrowthBudget::check(memory_of_all(&listing) + list_memory(left_out, 0))
+        });
         checked.await.unwrap_or(Ok(()))
     }
 
@@ -83,7 +94,7 @@ impl ServerView {
         Some((containers.len(), hosts.len().max(1)))
     }
 
-    /// Summarizes the containers of all engines of this server.
+    /// Summarizes the containers of all engines of this server, and what its records do not tell of its proxies.
     pub async fn ask_engines(&self) -> Vec<EngineContainers> {
         let config = self.active_config.load().clone();
         let mut all = Vec::new();
@@ -99,20 +110,18 @@ impl ServerView {
                 let zone = block.map_or_else(Name::root, |block| block.zone.clone());
                 let snapshot = watcher.snapshot().await.filter(EngineSnapshot::is_current);
                 let cache = Arc::clone(summaries);
-                let summarize = move || {
-                    let snapshot = snapshot?;
-                    let summaries = snapshot.summaries(&zone, &mut cache.lock(), now());
-                    Some((summaries, snapshot.suggests_caddyfile()))
-                };
-                let (containers, suggests_caddyfile) =
-                    scan::run(summarize).await.ok().flatten().unzip();
+                let summarize = move || Some(snapshot?.summaries(&zone, &mut cache.lock(), now()));
+                let containers = scan::run(summarize).await.ok().flatten();
                 all.push(EngineContainers {
                     host: engine_host(&config, &watcher.config.member, &self.host()),
                     containers,
-                    has_unread_caddyfile: suggests_caddyfile == Some(true)
-                        && !config.reads_proxy_files(),
+                    ..EngineContainers::default()
                 });
             }
+        }
+        if let Some(first) = all.first_mut() {
+            first.unread_proxies = self.unread_proxy_hints().await;
+            first.left_out_sites = config.left_out_summaries(MAX_REPORTED_SITES);
         }
         all
     }
@@ -219,19 +228,23 @@ fn engine_host(config: &ActiveConfigSnapshot, url: &str, own_host: &str) -> Stri
 
 /// Returns whether a server block has an address for `name`, as it does from the wildcard of a proxy.
 fn is_local(name: &Name, table: &TableSnapshot, config: &ActiveConfigSnapshot) -> bool {
-    config.blocks.iter().any(|block| {
-        let mut found = block
-            .layers
-            .iter()
-            .map(|layer| table.lookup(layer.layer, name.as_wire(), Rtype::A));
-        block.zones.enclosing(name).is_some()
-            || found.any(|found| {
-                !matches!(
-                    found,
-                    LayerLookupResult::Unknown | LayerLookupResult::EmptyNonTerminal
-                )
-            })
-    })
+    let mut blocks = config.blocks.iter();
+    blocks.any(|block| block.zones.enclosing(name).is_some())
+        || has_local_records(name, table, config)
+}
+
+/// Returns whether a layer that some server block searches has `name`, or a wildcard for it.
+fn has_local_records(name: &Name, table: &TableSnapshot, config: &ActiveConfigSnapshot) -> bool {
+    config
+        .blocks
+        .iter()
+        .flat_map(|block| &block.layers)
+        .any(|layer| {
+            !matches!(
+                table.lookup(layer.layer, name.as_wire(), Rtype::A),
+                LayerLookupResult::Unknown | LayerLookupResult::EmptyNonTerminal
+            )
+        })
 }
 
 /// Returns the key of each source in the table that is a container.

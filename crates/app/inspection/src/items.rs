@@ -120,6 +120,16 @@ pub struct SecondaryAnswerCause {
     pub remedy: Option<String>,
 }
 
+impl SecondaryAnswerCause {
+    /// Returns the text of the note, with the remedy if no main cause would give it.
+    pub fn note(&self) -> String {
+        match &self.remedy {
+            Some(remedy) if self.cause == AnswerCause::LeftOut => format!("{} {remedy}", self.text),
+            _ => self.text.clone(),
+        }
+    }
+}
+
 /// The result of one directive in the explanation of a query.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Step")]

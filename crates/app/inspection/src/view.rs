@@ -7,6 +7,7 @@ use portolan_cluster::{ActiveClusters, MemberState};
 use portolan_household::Household;
 use portolan_runtime::clock::now;
 use portolan_server::{QueryTrace, QueryTraceRequest, Server};
+use portolan_sites::ProxyDirectory;
 use portolan_state::SharedSettings;
 use portolan_table::TableRecordListing;
 use portolan_table::writer::TableBuilderHandle;
@@ -27,6 +28,8 @@ pub struct ServerView {
     pub settings: SharedSettings,
     /// The running clusters.
     pub clusters: ActiveClusters,
+    /// The containers of this host that run reverse proxies.
+    pub proxies: ProxyDirectory,
     /// Replaces each secret of the configuration in a text with a placeholder.
     pub redact: fn(&str) -> String,
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use portolan_inspection::containers::{ContainerList, EngineContainers};
+use portolan_inspection::containers::{ContainerList, EngineContainers, LeftOutSummary};
 use portolan_runtime::clock::now;
 use portolan_state::MemberReplies;
 use tokio::sync::Mutex;
@@ -26,15 +26,16 @@ impl MemberReporter {
     /// Returns the containers and the sites of all members that match `search`.
     pub async fn containers(&self, search: &str, is_authorized: bool) -> ContainerList {
         let mut notes = Vec::new();
+        let mut left_out = Vec::new();
         let mut items = self
             .view
             .containers(
-                self.ask_all_engines(&mut notes, is_authorized),
+                self.ask_all_engines(&mut notes, &mut left_out, is_authorized),
                 is_authorized,
             )
             .await;
         items.retain(|item| item.matches(search));
-        let mut sites = self.view.sites(is_authorized).await;
+        let mut sites = self.view.sites(left_out, is_authorized).await;
         sites.retain(|site| site.matches(search));
         ContainerList {
             items,
@@ -44,10 +45,12 @@ impl MemberReporter {
         }
     }
 
-    /// Asks the engines of all members, and adds `notes` about the names that may be missing.
+    /// Asks the engines of all members, and adds `notes` about the names that may be missing. Adds the sites
+    /// that other members leave out to `left_out`.
     async fn ask_all_engines(
         &self,
         notes: &mut Vec<String>,
+        left_out: &mut Vec<LeftOutSummary>,
         is_authorized: bool,
     ) -> Vec<EngineContainers> {
         let (mut engines, others) =
@@ -55,11 +58,14 @@ impl MemberReporter {
         for reply in others.replies {
             let of_member = serde_json::from_slice(&reply.body)
                 .unwrap_or_else(|_| vec![EngineContainers::default()]);
-            // The records of a member do not say which of its engines they come from.
-            engines.extend(of_member.into_iter().map(|engine| EngineContainers {
-                host: reply.member.name.clone(),
-                ..engine
-            }));
+            let member = &reply.member.name;
+            for mut engine in of_member {
+                let sites = engine.left_out_sites.drain(..);
+                left_out.extend(sites.map(|site| site.of_member(member)));
+                // The records of a member do not say which of its engines they come from.
+                engine.host.clone_from(member);
+                engines.push(engine);
+            }
         }
         let note_prefix = |hosts: &str| format!("Only the records of {hosts} are known");
         // After a restart, the former process of a member is among the failures.
@@ -76,8 +82,11 @@ impl MemberReporter {
             .collect();
         notes.extend(silent);
         if is_authorized {
-            let with_caddyfile = engines.iter().filter(|engine| engine.has_unread_caddyfile);
-            notes.extend(with_caddyfile.map(|engine| caddyfile_note(&engine.host)));
+            notes.extend(
+                engines
+                    .iter()
+                    .flat_map(|engine| engine.unread_proxies.clone()),
+            );
         }
         engines
     }
@@ -92,11 +101,4 @@ impl MemberReporter {
         *latest = Some((now(), replies.clone()));
         replies
     }
-}
-
-fn caddyfile_note(host: &str) -> String {
-    format!(
-        "Caddy runs on {host}, but no container there has a label for it. To serve the sites in its \
-         Caddyfile, set PROXY_FILES on that host to the directory of that file."
-    )
 }

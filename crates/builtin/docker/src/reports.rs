@@ -1,6 +1,5 @@
 //! The words for verdicts and faults, in `explain`, `containers` and `status`.
 
-mod caddyfile;
 pub(crate) mod container_match;
 pub(crate) mod fault_report;
 mod inherited;

@@ -1,7 +1,7 @@
 //! `portolan containers`: lists the containers of all members.
 
 use portolan_daemon::ServerOptions;
-use portolan_inspection::containers::{ContainerItem, ContainerList};
+use portolan_inspection::containers::{ContainerItem, ContainerList, SiteItem};
 
 use crate::admin_client::AdminApiAddress;
 use crate::api::{
@@ -41,17 +41,17 @@ pub(super) fn run(options: &ServerOptions, args: &ContainersArgs) -> anyhow::Res
 
     let path = first_page(text.as_ref());
     let mut count = 0;
+    let mut is_first = true;
     let mut remarks = Remarks::default();
     read_pages(&address, &path, None, |page: ContainerList, _| {
-        show_part(&show_table(&page.items), count == 0);
+        // The sites come last, and may fill whole pages.
+        if is_first || !page.items.is_empty() {
+            show_part(&show_table(&page.items), is_first);
+        }
+        is_first = false;
         count += page.items.len();
         remarks.add(&page);
-        // The sites come last, and are not printed.
-        if page.sites.is_empty() {
-            page.next
-        } else {
-            None
-        }
+        page.next
     })?;
     show_lines(&remarks.into_lines());
     if count == 0 {
@@ -70,6 +70,8 @@ impl Remarks {
             .extend(page.items.iter().filter_map(describe_fault));
         self.hints
             .extend(page.items.iter().filter_map(describe_hint));
+        self.hints
+            .extend(page.sites.iter().filter_map(describe_left_out));
         for note in &page.notes {
             if !self.notes.contains(note) {
                 self.notes.push(note.clone());
@@ -128,6 +130,19 @@ fn describe_hint(item: &ContainerItem) -> Option<String> {
         item.container,
         item.host,
         item.hint.as_ref()?
+    ))
+}
+
+fn describe_left_out(site: &SiteItem) -> Option<String> {
+    if !site.left_out {
+        return None;
+    }
+    Some(format!(
+        "{} on {} is the {}. {}",
+        site.name,
+        site.owner.host,
+        site.place(),
+        site.reason.as_ref()?
     ))
 }
 

@@ -90,7 +90,7 @@ pub(crate) fn explain_page(
                 link("explain", &[("name", &near.text)]),
                 format!("Similar name: {}", near.text),
             ),
-            _ => (String::new(), near.text.clone()),
+            _ => (String::new(), near.note()),
         });
     }
     let mut rows = explanation.steps.iter().flat_map(|step| &step.rows);

@@ -9,8 +9,8 @@ use portolan_table::{
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::is_site_kind;
 use super::item::{has_all_words, site_url};
+use super::{LeftOutSummary, is_site_kind};
 use crate::active::ActiveConfigSnapshot;
 use crate::records::hidden::TableRecordsOfName;
 use crate::records::owner::describe;
@@ -33,7 +33,13 @@ pub struct SiteItem {
     pub owner: RecordProvenance,
     /// The reason why the name does not point to the proxy, if it does not.
     pub reason: Option<String>,
+    /// Whether a rule gives the site no name, because the proxy does not serve it to the LAN. That is no fault.
+    #[serde(default)]
+    pub left_out: bool,
 }
+
+/// Sites by whether they are on another host, by host, and by name.
+type SortedSites = BTreeMap<(bool, String, String), SiteItem>;
 
 impl SiteItem {
     /// Returns whether each word of `search` is part of one of its fields, ignoring case.
@@ -57,16 +63,33 @@ impl SiteItem {
 }
 
 impl ServerView {
-    /// Returns the sites by host and name, with those of this host first.
-    pub async fn sites(&self, is_authorized: bool) -> Vec<SiteItem> {
+    /// Returns the sites by host and name, with those of this host first. `of_members` are those that other
+    /// members leave out.
+    pub async fn sites(
+        &self,
+        of_members: Vec<LeftOutSummary>,
+        is_authorized: bool,
+    ) -> Vec<SiteItem> {
         let Some(listing) = self.list_rows().await else {
             return Vec::new();
         };
         let config = self.active_config.load().clone();
         let host = self.host();
         let snapshot = self.server.table().load_full();
-        let read = move || read_sites(&listing, &snapshot, &config, &host);
-        let mut sites = scan::run(read).await.unwrap_or_default();
+        let read = move || {
+            let mut sites = read_sites(&listing, &snapshot, &config, &host);
+            let left_out = config
+                .left_out_summaries(usize::MAX)
+                .into_iter()
+                .chain(of_members)
+                .filter_map(|site| site.into_item(&snapshot, &config, &host));
+            for (name, site) in left_out {
+                // Another proxy on the same host may serve the name.
+                sites.entry(sort_key(&site.owner, &name)).or_insert(site);
+            }
+            sites.into_values().collect()
+        };
+        let mut sites: Vec<SiteItem> = scan::run(read).await.unwrap_or_default();
         if !is_authorized {
             sites.iter_mut().for_each(|site| site.url = None);
         }
@@ -79,16 +102,16 @@ fn read_sites(
     snapshot: &TableSnapshot,
     config: &ActiveConfigSnapshot,
     own_host: &str,
-) -> Vec<SiteItem> {
+) -> SortedSites {
     let is_site = |(kind, _): &(&SourceKind, SourceDetails)| is_site_kind(kind);
     let sources: Vec<_> = listing
         .sources()
         .map(|source| source.map(describe).filter(is_site))
         .collect();
     if sources.iter().all(Option::is_none) {
-        return Vec::new();
+        return SortedSites::new();
     }
-    let mut sites = BTreeMap::new();
+    let mut sites = SortedSites::new();
     listing.for_each(|wire, rows| {
         let of_rows: Vec<_> = rows
             .values()
@@ -111,7 +134,7 @@ fn read_sites(
             .filter(|(row, _)| row.hidden != Some(HiddenRecordReason::Held));
         for (row, (kind, details)) in current.filter_map(|(row, source)| Some((row, source?))) {
             let owner = RecordProvenance::new(kind, details.clone(), own_host);
-            let key = (!owner.here, owner.host.clone(), name.to_string());
+            let key = sort_key(&owner, &name);
             let record = record_item(&name, row, "", records.for_all_blocks(config, row), owner);
             let site = sites.entry(key).or_insert_with(|| SiteItem {
                 name: display_name(&name),
@@ -124,9 +147,14 @@ fn read_sites(
                     .as_ref()
                     .map(|_| format!("It is {}.", record.state_phrase())),
                 owner: record.owner.clone(),
+                left_out: false,
             });
             site.addresses.push(record.value);
         }
     });
-    sites.into_values().collect()
+    sites
+}
+
+fn sort_key(owner: &RecordProvenance, name: &Name) -> (bool, String, String) {
+    (!owner.here, owner.host.clone(), name.to_string())
 }

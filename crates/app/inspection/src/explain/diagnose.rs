@@ -1,6 +1,7 @@
 //! Determines the cause of an answer and describes it in sentences.
 
 mod hold;
+mod left_out;
 mod local;
 mod special;
 mod split;
@@ -419,6 +420,7 @@ impl QueryFacts {
                 format!("{has} this name, but {why}."),
                 (*remedy).to_owned(),
             ),
+            UnservedNameReason::LeftOutSite(site) => self.describe_left_out(&near_miss.owner, site),
             UnservedNameReason::OtherBlock(other) => self.other_block(&near_miss.owner, other),
         }
     }
@@ -455,9 +457,13 @@ impl QueryFacts {
     /// Returns the source that mentions the queried name without providing it, if one qualifies as
     /// the main cause of the answer.
     fn main_near_miss(&self) -> Option<&UnservedNameSource> {
-        self.missing.near_misses.first().filter(|it| {
-            self.routing.block.is_some() || matches!(it.why, UnservedNameReason::OtherBlock(_))
-        })
+        self.missing
+            .near_misses
+            .first()
+            .filter(|it| !it.why.is_left_out_wildcard())
+            .filter(|it| {
+                self.routing.block.is_some() || matches!(it.why, UnservedNameReason::OtherBlock(_))
+            })
     }
 
     /// Returns the secondary causes and similar names to list in addition to the main `cause`.
@@ -483,6 +489,7 @@ impl QueryFacts {
                 | AnswerCause::Dropped
                 | AnswerCause::Special
                 | AnswerCause::Forwarded
+                | AnswerCause::Cached
                 | AnswerCause::Denied
         ) {
             near.extend(self.missing.unread.iter().map(|text| SecondaryAnswerCause {

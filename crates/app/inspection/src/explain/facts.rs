@@ -2,6 +2,7 @@
 
 pub mod collect;
 mod kubernetes;
+mod left_out;
 mod matches;
 pub(crate) mod rows;
 mod split;
@@ -14,6 +15,7 @@ use portolan_corefile::source::LocalDataKind;
 use portolan_docker::Linger;
 use portolan_proto::{Rcode, Rtype};
 use portolan_server::PassReason;
+use portolan_sites::LeftOutReason;
 use portolan_table::HoldReason;
 
 use crate::active::directive::DirectiveKind;
@@ -155,6 +157,8 @@ pub(crate) enum PublicAliasTarget {
         name: String,
         /// The record values that this server returns when the name is queried directly.
         values: Vec<String>,
+        /// The source of those records, if the record table has them.
+        owner: Option<Box<RecordProvenance>>,
     },
     /// A name in a forwarded zone, whose upstream was bypassed.
     Forwarded(String),
@@ -334,6 +338,23 @@ pub(crate) enum UnservedNameReason {
         /// The suggested fix.
         remedy: &'static str,
     },
+    /// A rule gives no name to the site of a proxy.
+    LeftOutSite(LeftOutFacts),
+}
+
+/// A site that would have given the queried name, if a rule had not left it out.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct LeftOutFacts {
+    /// The site's wildcard, unless the site has the queried name itself.
+    pub(crate) wildcard: Option<String>,
+    /// The rule that leaves it out.
+    pub(crate) reason: LeftOutReason,
+    /// The address of the proxy, if it is known.
+    pub(crate) address: Option<String>,
+    /// Whether the server block has no `custom-records`.
+    pub(crate) lacks_custom_records: bool,
+    /// The label with which the site's container can have the name anyway, if the site is in a container's labels.
+    pub(crate) label: Option<String>,
 }
 
 /// A source that provided a name until recently.
@@ -382,6 +403,11 @@ impl UnservedNameReason {
                 | Self::NoAddress
                 | Self::OtherBlock(_)
         )
+    }
+
+    /// Returns whether the source has only a wildcard that is left out. Most names below one are meant to be public.
+    pub(crate) fn is_left_out_wildcard(&self) -> bool {
+        matches!(self, Self::LeftOutSite(site) if site.wildcard.is_some())
     }
 }
 

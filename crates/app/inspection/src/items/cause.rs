@@ -82,6 +82,8 @@ pub enum AnswerCause {
     KubernetesAway,
     /// A Kubernetes cluster forbids listing a kind of object.
     KubernetesForbidden,
+    /// A proxy has a site for the name, but does not serve it to the LAN.
+    LeftOut,
     /// The name's only container is in its linger time.
     Lingers,
     /// The member that had the name is unreachable.

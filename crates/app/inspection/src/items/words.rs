@@ -267,8 +267,8 @@ mod tests {
         client_refused compact_denial covered deeper_name delegated denied directive \
         docker_away dropped dynamic dynamic_deleted etcd etcd_skipped etcd_unreachable \
         failed forwarded held hidden hidden_by_zone history known kubernetes_away \
-        kubernetes_forbidden lingers member_away missing misspelled no_address no_block \
-        no_listener no_public_address no_upstream not_accepted not_allowed not_in_etcd \
+        kubernetes_forbidden left_out lingers member_away missing misspelled no_address \
+        no_block no_listener no_public_address no_upstream not_accepted not_allowed not_in_etcd \
         not_in_zone not_read not_selected nowhere offline only_published other_block \
         other_type paused pool public_alias removed rule_not_read safe_search special \
         stopped transfer unhealthy unknown update_refused whoami wildcard wrong_label \

@@ -3,6 +3,9 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use portolan_proto::Name;
+use portolan_sites::LeftOutReason;
+
 use crate::facts::WorkloadKind;
 
 /// A container or service that has a given DNS name, or would have it but for a problem such as a
@@ -61,6 +64,15 @@ pub enum ContainerMatchReason {
         /// The advice on how to fix the problem.
         remedy: &'static str,
     },
+    /// The name is that of a site in a reverse proxy's label, or below its wildcard, but a rule leaves the site out.
+    LeftOut {
+        /// The name of the site.
+        site: Name,
+        /// The rule that leaves it out.
+        reason: LeftOutReason,
+        /// The key of a label whose names are served in any case.
+        label: Option<String>,
+    },
     /// The container has the name, but there is no address to point to.
     NoAddress,
     /// No container has the name. This one's own name is its first label.
@@ -68,8 +80,6 @@ pub enum ContainerMatchReason {
     /// No container has the name. This one is nginx-proxy, but reading its variables is not
     /// enabled.
     VariablesNotRead,
-    /// No container has the name, or a label for Caddy. This one runs Caddy, so its Caddyfile may have it.
-    CaddyfileNotRead,
     /// No container has the name. This one is a Swarm task, but Swarm services are not read.
     ServicesNotRead,
 }

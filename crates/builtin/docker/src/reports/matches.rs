@@ -1,5 +1,6 @@
 //! Finds the containers that have a name or nearly have it, for `explain`.
 
+use std::iter::repeat;
 use std::sync::Arc;
 
 use portolan_proto::Name;
@@ -54,6 +55,9 @@ impl EngineSnapshot {
             .take(MAX_MATCHES)
             .collect();
 
+        let is_served = matches
+            .iter()
+            .any(|found| matches!(found.reason, ContainerMatchReason::Served(_)));
         if matches.is_empty() {
             let has_services = self.has_services();
             let hint = workloads
@@ -66,12 +70,30 @@ impl EngineSnapshot {
                 // A container of the same name is the best hint.
                 .min_by_key(|hint| hint.reason != ContainerMatchReason::SameContainerName);
             matches.extend(hint);
-            let caddy = self.caddy_without_labels();
-            matches.extend(
-                caddy.map(|caddy| new_match(caddy, ContainerMatchReason::CaddyfileNotRead)),
-            );
+        }
+        if !is_served {
+            matches.extend(self.left_out_match(name));
         }
         matches
+    }
+
+    /// Returns the closest site that a rule keeps from giving `name`. One is enough, although many containers may
+    /// join a wildcard for its certificate.
+    fn left_out_match(&self, name: &Name) -> Option<ContainerNameMatch> {
+        let (verdict, (site, reason)) = self
+            .verdicts
+            .iter()
+            .flat_map(|verdict| repeat(verdict).zip(verdict.left_out_sites()))
+            .filter(|(_, (site, _))| covers(site, name))
+            .max_by_key(|(verdict, (site, _))| {
+                (site == name, site.labels().count(), verdict.is_alive())
+            })?;
+        let reason = ContainerMatchReason::LeftOut {
+            site: site.clone(),
+            reason: *reason,
+            label: self.config.settings.labels.first().cloned(),
+        };
+        Some(new_match(verdict, reason))
     }
 
     /// Returns why a container or service does or does not serve `name`, or `None` if it is unrelated.

@@ -6,7 +6,7 @@ use portolan_server::PassReason;
 
 use super::{MAX_VALUES, QueryDiagnosis};
 use crate::explain::facts::{LocalRecordPresence, PublicAliasTarget, QueryFacts};
-use crate::items::AnswerCause;
+use crate::items::{AnswerCause, RecordProvenance};
 use crate::text::{join_abridged, join_list};
 
 impl QueryFacts {
@@ -14,8 +14,12 @@ impl QueryFacts {
     /// differently. Returns `None` if there is no such name.
     pub(super) fn public_alias(&self) -> Option<QueryDiagnosis> {
         let text = match self.forwarding.alias_target.as_ref()? {
-            PublicAliasTarget::Local { name, values } => {
-                return Some(self.diagnose_bypassed(name, values));
+            PublicAliasTarget::Local {
+                name,
+                values,
+                owner,
+            } => {
+                return Some(self.diagnose_bypassed(name, values, owner.as_deref()));
             }
             PublicAliasTarget::Forwarded(target) => format!(
                 "Its public CNAME leads to {target}, which is in a forwarded zone. The public \
@@ -37,8 +41,13 @@ impl QueryFacts {
         ))
     }
 
-    /// Diagnoses an answer whose CNAME chain bypasses the local name `target`, which has `values`.
-    fn diagnose_bypassed(&self, target: &str, values: &[String]) -> QueryDiagnosis {
+    /// Diagnoses an answer whose CNAME chain bypasses the local name `target`, which has `values` from `owner`.
+    fn diagnose_bypassed(
+        &self,
+        target: &str,
+        values: &[String],
+        owner: Option<&RecordProvenance>,
+    ) -> QueryDiagnosis {
         let name = &self.name;
         let local = if values.is_empty() {
             format!("no {} record", self.rtype)
@@ -49,10 +58,9 @@ impl QueryFacts {
             "Its public CNAME leads to {target}, which is also a local name, with {local}. The \
              upstream has followed the CNAME, so the local name is not used."
         );
-        let remedy = format!(
-            "Make {name} a local name too: add it to the container label or the hosts file line \
-             that defines {target}."
-        );
+        let place = owner.map_or_else(String::new, |owner| format!("to {}, ", owner.phrase()));
+        let remedy =
+            format!("Make {name} a local name too: add it {place}where {target} is defined.");
         QueryDiagnosis::new(AnswerCause::PublicAlias, self.answer_title(), text).with_remedy(remedy)
     }
 

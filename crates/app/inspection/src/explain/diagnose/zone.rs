@@ -45,7 +45,7 @@ impl QueryFacts {
         if self.local.known != LocalRecordPresence::Nothing {
             return None;
         }
-        if self.missing.near_misses.is_empty()
+        if self.main_near_miss().is_none()
             && let Some(deeper) = &self.missing.deeper_name
         {
             return Some(self.blocked_by(zone, deeper));
@@ -53,7 +53,7 @@ impl QueryFacts {
         if self.local.aliases.is_empty() && self.code() == Some(Rcode::NXDOMAIN) {
             let text = format!("{subject} does not contain this name. {effect}");
             let denied = QueryDiagnosis::new(AnswerCause::NotInZone, self.answer_title(), text);
-            if self.missing.near_misses.is_empty() && zone.file_error.is_some() {
+            if self.main_near_miss().is_none() && zone.file_error.is_some() {
                 return Some(denied.with_file_error(zone));
             }
             if zone.has_doubled_name {

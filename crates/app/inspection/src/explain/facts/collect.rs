@@ -1,20 +1,22 @@
 //! Collects the facts that `explain` needs about a query from the table, the sources and the
 //! configuration.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use portolan_docker::{CONTAINER, ContainerMatchReason, ContainerNameMatch};
-use portolan_proto::{Qname, Rtype};
+use portolan_proto::{Name, Qname, Rtype};
 use portolan_server::{QueryTrace, QueryTraceRequest, QueryTraceResult, TracedLookupResult};
+use portolan_sites::LeftOutReason;
 use portolan_table::{RecordServingStatus, TableLayerId, TableRecordListing, TableStats};
 
 use super::matches::NameSearchMatches;
 use super::rows::{RecordWithProvenance, attributed, name_blocking_wildcard};
 use super::{
     CacheEntryFacts, ClientQueryOutcome, ConfigDirectiveRef, DecidingDirective, FormerNameSource,
-    ForwardingFacts, LocalNameFacts, LocalRecordPresence, MissingNameFacts, QueryFacts,
-    RoutingFacts, UnservedNameReason, UnservedNameSource, UpstreamFacts, ZoneFacts, kubernetes,
-    split, zones,
+    ForwardingFacts, LeftOutFacts, LocalNameFacts, LocalRecordPresence, MissingNameFacts,
+    QueryFacts, RoutingFacts, UnservedNameReason, UnservedNameSource, UpstreamFacts, ZoneFacts,
+    kubernetes, left_out, split, zones,
 };
 use crate::active::ActiveConfigSnapshot;
 use crate::active::block::ActiveServerBlock;
@@ -94,6 +96,11 @@ impl CollectedQueryFacts {
             host: &host,
         };
         let mut facts = collector.facts();
+        facts.forwarding.alias_target =
+            split::alias_target(view, trace_request, trace, &host).await;
+        if left_out::could_site_answer(trace) {
+            facts.missing.unread.extend(view.unread_proxy_hints().await);
+        }
         if let Some(zone) = block.and_then(|block| zones::answering(block, trace)) {
             collector.adjust_for_zone(zone, &mut facts);
         }
@@ -167,7 +174,7 @@ impl QueryFactCollector<'_> {
                 LocalRecordPresence::Nothing => self.near_misses(),
                 _ => Vec::new(),
             },
-            unread: self.source_matches.unread_hints(self.block, self.layout),
+            unread: self.source_matches.unread_hints(self.block),
             ..MissingNameFacts::default()
         };
         QueryFacts {
@@ -259,7 +266,7 @@ impl QueryFactCollector<'_> {
             allow_line: self.allow_line(stanza),
             allow_private_line: trace.allow_private_line.clone(),
             forward_failure: preview.and_then(|_| trace.error.clone()),
-            alias_target: split::alias_target(&self.view.server, self.trace_request, trace),
+            alias_target: None,
             is_special: trace.is_special,
             cached: trace.cached.as_ref().map(|entry| CacheEntryFacts {
                 remaining: entry.remaining,
@@ -508,8 +515,41 @@ impl QueryFactCollector<'_> {
                 near_misses.push(UnservedNameSource { owner, why });
             }
         }
+        near_misses.extend(self.left_out_site());
         near_misses.sort_by_cached_key(|it| (!it.why.is_in_read_label(), it.why.clone()));
         near_misses
+    }
+
+    /// Returns the site in the files of a proxy that would have given the queried name, but for a rule.
+    fn left_out_site(&self) -> Option<UnservedNameSource> {
+        let site = left_out::find_site(self.layout, self.block?, &self.trace.effective_name)?;
+        Some(UnservedNameSource {
+            why: self.left_out(&site.name, site.reason, site.address, None)?,
+            owner: owner(&site.source, self.host),
+        })
+    }
+
+    /// Returns the reason to report for a site called `name` that a rule leaves out, or `None` if the answer
+    /// would be the same with it.
+    fn left_out(
+        &self,
+        name: &Name,
+        reason: LeftOutReason,
+        address: Option<IpAddr>,
+        label: Option<String>,
+    ) -> Option<UnservedNameReason> {
+        if !left_out::could_site_answer(self.trace) {
+            return None;
+        }
+        Some(UnservedNameReason::LeftOutSite(LeftOutFacts {
+            wildcard: (*name != self.trace.effective_name).then(|| display_name(name)),
+            reason,
+            address: address
+                .map(|address| address.to_string())
+                .or_else(|| self.view.configured_address()),
+            lacks_custom_records: self.block?.directive_location("custom-records").is_none(),
+            label,
+        }))
     }
 
     /// Returns the reason to report for a source whose record table layer belongs to another server
@@ -591,11 +631,15 @@ impl QueryFactCollector<'_> {
             ContainerMatchReason::Served(_)
             | ContainerMatchReason::SameContainerName
             | ContainerMatchReason::VariablesNotRead
-            | ContainerMatchReason::CaddyfileNotRead
             | ContainerMatchReason::ServicesNotRead => return None,
             ContainerMatchReason::Stopped => UnservedNameReason::Stopped,
             ContainerMatchReason::Unhealthy => UnservedNameReason::Unhealthy,
             ContainerMatchReason::NoAddress => UnservedNameReason::NoAddress,
+            ContainerMatchReason::LeftOut {
+                site,
+                reason,
+                label,
+            } => self.left_out(site, *reason, None, label.clone())?,
             ContainerMatchReason::RuleNotRead => {
                 UnservedNameReason::RuleNotRead { written: docker()? }
             }

@@ -140,11 +140,7 @@ impl NameSearchMatches {
 
     /// Returns hints about places in which the server block's Docker engines may define names, but
     /// which it is not configured to read.
-    pub(crate) fn unread_hints(
-        &self,
-        block: Option<&ActiveServerBlock>,
-        config: &ActiveConfigSnapshot,
-    ) -> Vec<String> {
+    pub(crate) fn unread_hints(&self, block: Option<&ActiveServerBlock>) -> Vec<String> {
         let hint = |(layer, container_match): &(TableLayerId, ContainerNameMatch)| {
             let text = match container_match.reason {
                 ContainerMatchReason::SameContainerName => {
@@ -154,10 +150,6 @@ impl NameSearchMatches {
                 ContainerMatchReason::VariablesNotRead => {
                     "nginx-proxy runs here. VIRTUAL_HOST is read only with \
                      \"names_of nginx-proxy\" in docker-cluster."
-                }
-                ContainerMatchReason::CaddyfileNotRead if !config.reads_proxy_files() => {
-                    "Caddy runs here, but no container has a label for it. To serve the sites in \
-                     its Caddyfile, set PROXY_FILES to the directory of that file."
                 }
                 ContainerMatchReason::ServicesNotRead => {
                     "Swarm tasks run here. Labels of services are read only on a manager, with \

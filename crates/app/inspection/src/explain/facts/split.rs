@@ -4,9 +4,11 @@ use std::collections::BTreeSet;
 
 use portolan_namespace::is_in_public_domain;
 use portolan_proto::{Qname, Rcode, Rtype};
-use portolan_server::{PublicAlias, QueryTrace, QueryTraceRequest, Server};
+use portolan_server::{PublicAlias, QueryTrace, QueryTraceRequest};
 
+use super::rows::attributed;
 use super::{HiddenRecordTypes, PublicAliasTarget};
+use crate::ServerView;
 use crate::active::block::ActiveServerBlock;
 use crate::text::display_name;
 
@@ -46,10 +48,11 @@ pub(crate) fn hidden_types(
 
 /// Returns the first target in the CNAME chain of a forwarded answer that this server resolves
 /// differently. A local name counts only if its records are not those of the upstream.
-pub(crate) fn alias_target(
-    server: &Server,
+pub(crate) async fn alias_target(
+    view: &ServerView,
     trace_request: &QueryTraceRequest,
     trace: &QueryTrace,
+    host: &str,
 ) -> Option<PublicAliasTarget> {
     let name = match trace.public_alias.as_ref()? {
         PublicAlias::Local(name) => name,
@@ -72,15 +75,23 @@ pub(crate) fn alias_target(
         qname: name.clone(),
         ..trace_request.clone()
     };
-    let local = server.trace(&target, Some(trace.listener))?;
+    let local = view.server.trace(&target, Some(trace.listener))?;
     let local_values = values(&local);
     let differs = local.rcode() == Some(Rcode::NOERROR) && local_values != values(trace);
-    (differs && !is_forwarded(&local)).then(|| PublicAliasTarget::Local {
+    if !differs || is_forwarded(&local) {
+        return None;
+    }
+    let answering = attributed(view, &local, None, host)
+        .await
+        .into_iter()
+        .find(|entry| Some(entry.row.layer) == local.local.decider && entry.row.hidden.is_none());
+    Some(PublicAliasTarget::Local {
+        owner: answering.map(|entry| Box::new(entry.owner)),
         name: display_name(name),
         values: local_values.into_iter().collect(),
     })
 }
 
-fn is_forwarded(trace: &QueryTrace) -> bool {
+pub(super) fn is_forwarded(trace: &QueryTrace) -> bool {
     trace.cached.is_some() || trace.preview.is_some()
 }
