@@ -93,6 +93,7 @@ impl NameSource for DockerClusterSettings {
             publishing: Publishing::ByDefault,
             host: Some(&source.docker.host),
             public_address_use: is_public.then_some(&source.position),
+            has_sites: true,
             serves_name_servers: true,
             stores_names: true,
             sockets: source

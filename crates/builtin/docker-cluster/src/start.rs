@@ -130,6 +130,7 @@ impl EngineStarter<'_> {
                 has_final_user: services.has_final_user.clone(),
                 derived: self.name_patterns(settings),
                 host_ips: host.addresses.clone(),
+                detected_ips: services.detected_addresses.clone(),
                 is_container: services.is_container,
                 is_host_named,
                 second_ips: services.second_addresses.clone(),
@@ -138,6 +139,8 @@ impl EngineStarter<'_> {
                 prober: Some(services.prober.clone()),
                 desired: context.desired.clone(),
                 desires_all_names: context.desires_all_names,
+                exports_names: context.exports_names,
+                proxies: services.proxies.clone(),
                 recreated: RecreatedContainers::awaiting_store(),
                 ..DockerConfig::new(context.layer(), name, endpoint, Vec::new())
             };

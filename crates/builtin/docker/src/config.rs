@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_health::HealthProber;
+use portolan_sites::{ProxyDirectory, ProxyProduct};
 use portolan_table::{DesiredRecordStore, TableLayerId};
 use portolan_targets::PublicAddresses;
 use tokio::sync::watch;
@@ -15,6 +16,7 @@ use crate::engine::host::EngineHost;
 use crate::engine::mirror::MirrorNeeds;
 use crate::naming::labels::LabelParseOptions;
 use crate::naming::pattern::NamePatternConfig;
+use crate::proxies::own_container;
 use crate::recreated::RecreatedContainers;
 use crate::source::failing_check::FailingContainerCheck;
 
@@ -41,10 +43,14 @@ pub struct DockerConfig {
     /// The current addresses of this host. Names point to them unless a container sets its own
     /// target, or the engine turns out to be on another host.
     pub host_ips: watch::Receiver<Vec<IpAddr>>,
+    /// The addresses of this host's default routes, whether or not `host_ips` has them.
+    pub detected_ips: watch::Receiver<Vec<IpAddr>>,
     /// The host on which the engine runs, as the watcher has last found it.
     pub engine_host: EngineHostCell,
     /// Whether this process has a container to itself.
     pub is_container: bool,
+    /// The ID of the container in which this process runs, or the start of it.
+    pub own_container: Option<Arc<str>>,
     /// Whether those addresses resolve back to the host's own name, and so not to its containers.
     pub is_host_named: bool,
     /// The second addresses of this host. The names of a container whose ports are published only
@@ -67,6 +73,10 @@ pub struct DockerConfig {
     /// Whether all names are offered to `publish` for external DNS servers, even if no label
     /// requests that.
     pub desires_all_names: bool,
+    /// Whether the server block gives its names to other DNS servers.
+    pub exports_names: bool,
+    /// The directory to which the engine describes the reverse proxies, if it runs on this host.
+    pub proxies: ProxyDirectory,
     /// The containers that have labels of an earlier image.
     pub recreated: RecreatedContainers,
 }
@@ -94,9 +104,11 @@ impl DockerConfig {
             endpoint,
             has_final_user: watch::channel(true).1,
             derived: None,
+            detected_ips: watch::channel(host_ips.clone()).1,
             host_ips: watch::channel(host_ips).1,
             engine_host: EngineHostCell(watch::Sender::new(EngineHost::Unknown)),
             is_container: false,
+            own_container: own_container::detect_id(),
             is_host_named: false,
             second_ips: watch::channel(Vec::new()).1,
             host_users: watch::Sender::default(),
@@ -106,6 +118,8 @@ impl DockerConfig {
             reconcile: DEFAULT_RECONCILE,
             desired: None,
             desires_all_names: false,
+            exports_names: false,
+            proxies: ProxyDirectory::default(),
             recreated: RecreatedContainers::default(),
         }
     }
@@ -194,6 +208,26 @@ impl DockerConfig {
     /// Returns whether the engine's containers publish their ports on this host.
     pub fn shares_ports(&self) -> bool {
         self.is_local() && !self.endpoint.is_on_another_host()
+    }
+
+    /// Returns whether nothing shows that the engine runs on another host.
+    pub(crate) fn is_on_this_host(&self) -> bool {
+        self.shares_ports() && self.targets_host_ips()
+    }
+
+    /// Iterates over the reverse proxies whose labels or variables provide names.
+    pub(crate) fn label_proxies(&self) -> impl Iterator<Item = ProxyProduct> + use<> {
+        let settings = &self.settings;
+        [
+            (ProxyProduct::Traefik, settings.traefik_labels),
+            (
+                ProxyProduct::CaddyDockerProxy,
+                !settings.caddy_labels.is_empty(),
+            ),
+            (ProxyProduct::NginxProxy, settings.nginx_proxy),
+        ]
+        .into_iter()
+        .filter_map(|(proxy, is_read)| is_read.then_some(proxy))
     }
 
     /// Returns the time for which a container keeps its names after it has stopped.

@@ -13,6 +13,7 @@ mod index;
 mod judging;
 mod name_index;
 mod network_index;
+mod proxy_networks;
 mod stopped;
 #[cfg(test)]
 mod tests;
@@ -33,6 +34,7 @@ use self::clashes::NameClashDetector;
 use self::index::VerdictIndex;
 use self::name_index::NameIndex;
 use self::network_index::NetworkIndex;
+use self::proxy_networks::ProxyDeadlines;
 use self::totals::InventoryTotals;
 use self::unused_networks::UnusedNetworks;
 use crate::config::DockerConfig;
@@ -80,12 +82,14 @@ pub(crate) struct ContainerInventory {
     pub(crate) totals: InventoryTotals,
     clashes: NameClashDetector,
     unused_networks: UnusedNetworks,
+    proxy_deadlines: ProxyDeadlines,
 }
 
 impl ContainerInventory {
     pub(crate) fn new(config: Arc<DockerConfig>) -> Self {
         let host = HostState {
             addresses: config.target_addresses(),
+            detected: config.detected_ips.borrow().clone(),
             second: config.second_ips.borrow().clone(),
             ..HostState::default()
         };
@@ -109,6 +113,7 @@ impl ContainerInventory {
             recovery_lists_left: 0,
             totals: InventoryTotals::default(),
             clashes: NameClashDetector::default(),
+            proxy_deadlines: ProxyDeadlines::default(),
         }
     }
 
@@ -253,6 +258,7 @@ impl ContainerInventory {
         actions: &mut ContainerInventoryActions,
     ) {
         self.listed.insert(WorkloadKind::Container);
+        self.limit_wait_for_proxies(now);
         actions.has_changed = true;
         for id in self.ids_where(Verdict::is_inherited) {
             self.judge(&id, now, actions);
@@ -301,21 +307,28 @@ impl ContainerInventory {
             .retain(|address| published_at.contains(address) && !second_ips.contains(address));
         self.host.second.extend(second_ips);
         self.host.addresses = host_ips;
+        self.host.detected = self.config.detected_ips.borrow().clone();
         self.judge_where(|_| true, now)
     }
 
     /// Returns the time at which [`ContainerInventory::handle_timeout`] must be called next.
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
         let next = self.index.next_deadline();
-        [next, self.clashes.due(), self.mirror.poll_timeout()]
-            .into_iter()
-            .flatten()
-            .min()
+        [
+            next,
+            self.clashes.due(),
+            self.mirror.poll_timeout(),
+            self.proxy_deadlines.next(),
+        ]
+        .into_iter()
+        .flatten()
+        .min()
     }
 
     pub(crate) fn handle_timeout(&mut self, now: Instant) -> ContainerInventoryActions {
         let mut update = self.mirror.handle_timeout(now);
         update.changed.extend(self.index.due(now).cloned());
+        update.changed.extend(self.expire_proxies(now));
         let actions = self.judge_changed(update, now);
         if let Some(derived) = &self.config.derived {
             let holders = |name: &Name| holders_of(name, &self.by_name, &self.verdicts).collect();
@@ -373,8 +386,10 @@ impl ContainerInventory {
             config: Arc::clone(&self.config),
             verdicts,
             lan_networks: self.host.lan_networks.clone(),
+            proxy_networks: self.host.proxies.clone(),
             is_listed: self.listed.contains(&WorkloadKind::Container),
             is_away: self.is_away,
+            published_proxies: Arc::default(),
             is_missing: false,
             has_all_ports: self.best_stopped_list >= StoppedListState::Failed
                 && !self.mirror.awaits_bindings(),
@@ -386,7 +401,9 @@ impl ContainerInventory {
     pub(crate) fn load_state(&self) -> LoadState {
         let lacks_services =
             self.config.settings.swarm && !self.listed.contains(&WorkloadKind::Service);
-        if lacks_services || !self.listed.contains(&WorkloadKind::Container) {
+        let lacks_containers =
+            !self.listed.contains(&WorkloadKind::Container) || self.host.awaits_proxies;
+        if lacks_services || lacks_containers {
             return LoadState::Starting;
         }
         match self.best_stopped_list {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use portolan_clients::ContainerNames;
 use portolan_host_network::host_addresses;
 use portolan_memory::{GrowthBudget, NotEnoughMemory};
+use portolan_sites::EngineState;
 use portolan_table::{RecordRow, RecordSource};
 
 use crate::config::DockerConfig;
@@ -13,6 +14,7 @@ use crate::facts::network::LanNetworks;
 use crate::facts::{ContainerFacts, SHORT_ID_LEN};
 use crate::verdict::Verdict;
 use crate::verdict::rows::RowKind;
+use crate::verdict::sites::ProxyNetworks;
 
 /// The verdicts of the containers and services of one engine.
 #[derive(Debug)]
@@ -20,6 +22,9 @@ pub struct EngineSnapshot {
     pub(crate) config: Arc<DockerConfig>,
     pub(crate) verdicts: Vec<Arc<Verdict>>,
     pub(crate) lan_networks: LanNetworks,
+    pub(crate) proxy_networks: ProxyNetworks,
+    /// The watcher's entry in the directory of proxies, with which its successor begins.
+    pub(crate) published_proxies: Arc<EngineState>,
     /// Whether the engine has listed its containers since the watcher started.
     pub(crate) is_listed: bool,
     pub(crate) is_away: bool,

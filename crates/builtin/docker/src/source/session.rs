@@ -7,6 +7,7 @@
 //! [mirror]: crate::engine::mirror
 
 mod images;
+mod proxies;
 mod services;
 mod stopped;
 
@@ -24,6 +25,7 @@ use crate::engine::requests::EngineRequests;
 use crate::engine::requests::images::ImageInspector;
 use crate::engine::requests::inspections::{CompletedInspection, ContainerInspectQueue};
 use crate::engine::requests::lists::{ContainerListScheduler, EngineList};
+use crate::engine::requests::networks::NetworkListRequest;
 use crate::engine::requests::service_lists::ServiceListScheduler;
 use crate::engine::requests::stopped_lists::StoppedListScheduler;
 use crate::engine::socket_watch::SocketWatch;
@@ -76,6 +78,8 @@ impl EngineWatcher {
         // login cannot delay the subscription. Lists and inspections get one more each, and the list
         // of all containers another while it lasts.
         let client = client.independent();
+        let mut path_changes = self.config.proxies.path_changes();
+        self.follow_proxies().await?;
         let requests = &mut self.reset_requests(&client);
         self.begin_list(&client, &mut requests.lists);
         if let Some(event) = first_event {
@@ -83,6 +87,7 @@ impl EngineWatcher {
         }
 
         loop {
+            self.publish_proxies(&client, requests);
             requests.images.start_due(&mut self.inventory.images, now());
             let wake = self
                 .inventory
@@ -118,6 +123,12 @@ impl EngineWatcher {
                     let actions = self.inventory.handle_host_ips(host_ips, now());
                     self.apply_actions(actions, requests).await?;
                 }
+                () = self.proxy_changes.changed() => {
+                    let state = self.config.proxies.state();
+                    let actions = self.inventory.handle_proxies(&state, now());
+                    self.apply_actions(actions, requests).await?;
+                }
+                () = path_changes.changed() => self.on_proxy_paths(),
                 Some(request) = self.requests.recv() => self.answer(request).await?,
                 list = requests.lists.next() => {
                     self.on_list(list, requests).await?;
@@ -132,6 +143,7 @@ impl EngineWatcher {
                     self.on_event(event, requests).await?;
                 }
                 done = requests.inspections.next() => self.on_inspected(done, requests).await?,
+                list = requests.networks.next() => self.proxies.handle_networks(list),
                 done = requests.images.next() => {
                     let actions = self.on_image(done);
                     self.apply_inspection(actions, requests).await?;
@@ -154,13 +166,16 @@ impl EngineWatcher {
             stopped: StoppedListScheduler::new(client.clone()),
             inspections: ContainerInspectQueue::new(client.independent()),
             images: ImageInspector::new(client),
+            networks: NetworkListRequest::default(),
             services: ServiceListScheduler::new(now()),
         }
     }
 
     /// Requests the list of running and created containers.
     fn begin_list(&mut self, client: &EngineClient, lists: &mut ContainerListScheduler) {
-        lists.begin(client, self.inventory.list_admission());
+        let selection = self.inventory.mirror.proxies.selection.clone();
+        lists.begin(client, self.inventory.list_admission(), selection);
+        self.proxies.begin_list();
         self.inventory.mirror.begin_list(now());
     }
 
@@ -325,6 +340,7 @@ impl EngineWatcher {
         let earlier_refusal = self.inventory.replace_refusal(list.refusal);
         let mut actions = self.inventory.handle_list(list.containers, now());
         actions.has_changed = true;
+        self.proxies.handle_list();
         // The memory may have been short only for a moment, as while the stored names are restored.
         if self.inventory.is_recovering() || self.inventory.totals.containers > count_before {
             self.retry_refused(&mut requests.lists);

@@ -16,6 +16,7 @@ use std::sync::Arc;
 use portolan_proto::Name;
 use portolan_runtime::Tasks;
 use portolan_runtime::clock::{now, sleep_until};
+use portolan_sites::DirectoryChanges;
 use portolan_table::{LoadState, SourceRecordsUpdate, TableLayerId};
 use tokio::sync::{mpsc, oneshot, watch};
 
@@ -29,15 +30,20 @@ use crate::engine::error::EngineError;
 use crate::engine::socket_watch::SocketWatch;
 use crate::inventory::ContainerInventory;
 use crate::inventory::actions::ContainerInventoryActions;
+use crate::proxies::ProxyPublisher;
 use crate::snapshot::{EngineAddresses, EngineSnapshot, PortSelection};
 use crate::source::checks::ContainerHealthChecks;
 use crate::source::sink::{DockerRecordSink, RecordTableClosed};
 use crate::verdict::rows::RowsBySource;
+use crate::verdict::sites::ProxyNetworks;
 
 /// The state of the task that tracks one Docker engine's containers across reconnects.
 pub(crate) struct EngineWatcher {
     pub(crate) config: Arc<DockerConfig>,
     pub(crate) addresses: HostAddressWatch,
+    /// The changes of this host's proxies, on which the names of sites depend.
+    pub(crate) proxy_changes: DirectoryChanges,
+    pub(crate) proxies: ProxyPublisher,
     /// The health checks of containers.
     pub(crate) checks: ContainerHealthChecks,
     pub(crate) inventory: ContainerInventory,
@@ -61,6 +67,8 @@ pub(crate) enum WatcherRequest {
     Addresses(oneshot::Sender<Option<EngineAddresses>>),
     /// Passes stored rows, and requests a reply when queries see them.
     Restore(RowsBySource, oneshot::Sender<()>),
+    /// Passes the stored networks of the proxies.
+    RecallProxies(ProxyNetworks),
 }
 
 /// The reason why a connection to the engine ended.
@@ -76,11 +84,14 @@ impl EngineWatcher {
     pub(crate) fn new(
         config: Arc<DockerConfig>,
         sink: DockerRecordSink,
+        proxies: ProxyPublisher,
         requests: mpsc::Receiver<WatcherRequest>,
         tasks: Tasks,
     ) -> Self {
         Self {
             addresses: HostAddressWatch::new(&config),
+            proxy_changes: config.proxies.state_changes(),
+            proxies,
             checks: ContainerHealthChecks::new(&config),
             inventory: ContainerInventory::new(Arc::clone(&config)),
             sink,
@@ -98,6 +109,10 @@ impl EngineWatcher {
     /// Serves the rows of the `previous` watcher, and then follows the engine until shutdown.
     pub(crate) async fn run(mut self, previous: Option<EngineSnapshot>) {
         let config = Arc::clone(&self.config);
+
+        let earlier = previous.as_ref().map(|previous| &previous.proxy_networks);
+        self.inventory
+            .begin_with_proxies(earlier, &config.proxies.state(), now());
 
         // A reload switches to this watcher after its first attempt, so the rows must be there by then.
         let inherited = previous.map(|previous| self.inventory.inherit(&previous, now()));
@@ -169,6 +184,7 @@ impl EngineWatcher {
         let is_timeout = matches!(error, EngineError::Timeout);
         self.availability.note_silence(now());
         if is_timeout || self.availability.has_failed() {
+            self.proxies.handle_absence();
             let mut actions = self.inventory.handle_absence(now());
             self.carry_out(&mut actions).await?;
         }
@@ -196,6 +212,7 @@ impl EngineWatcher {
                     None => self.inventory.snapshot(),
                 };
                 drop(reply.send(EngineSnapshot {
+                    published_proxies: Arc::clone(&self.proxies.state),
                     is_missing: self.availability.is_missing(),
                     ..snapshot
                 }));
@@ -207,6 +224,7 @@ impl EngineWatcher {
                 self.sink.send_and_wait(changes).await?;
                 let _ = done.send(());
             }
+            WatcherRequest::RecallProxies(networks) => self.inventory.recall_proxies(&networks),
         }
         Ok(())
     }
@@ -262,6 +280,11 @@ impl EngineWatcher {
                 changes = self.checks.changed() => self.send(changes, Vec::new()).await?,
                 host_ips = self.addresses.changed() => {
                     let mut actions = self.inventory.handle_host_ips(host_ips, now());
+                    self.carry_out(&mut actions).await?;
+                }
+                () = self.proxy_changes.changed() => {
+                    let state = self.config.proxies.state();
+                    let mut actions = self.inventory.handle_proxies(&state, now());
                     self.carry_out(&mut actions).await?;
                 }
                 Some(request) = self.requests.recv() => self.answer(request).await?,

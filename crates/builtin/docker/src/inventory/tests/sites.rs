@@ -20,6 +20,8 @@ const SECOND: &str = "192.0.2.2";
 const RULE: &str = "traefik.http.routers.app.rule";
 const APP: (&str, &str) = (RULE, "Host(`app.example.org`)");
 
+type Adjustment = fn(&mut DockerConfig);
+
 /// An inventory on a host with both address families, and all that it has emitted.
 struct Home {
     inventory: ContainerInventory,
@@ -246,7 +248,7 @@ fn no_rule_applies_to_own_labels_patterns_and_targets() {
 
 #[test]
 fn a_site_gets_a_detected_ipv6_address_only_on_request() {
-    let cases: [(fn(&mut DockerConfig), &[&str]); 5] = [
+    let cases: [(Adjustment, &[&str]); 5] = [
         (|_| {}, &[V4]),
         (
             |config| config.settings.host.asks_for_ipv6 = true,
@@ -361,7 +363,7 @@ fn a_network_counts_only_if_all_proxies_that_read_the_label_have_it() {
 #[test]
 fn settings_and_remote_engines_overrule_the_network_of_a_proxy() {
     let own = ProxyNetwork::Own(vec![ip("192.0.2.9")]);
-    let cases: [(fn(&mut DockerConfig), ProxyNetwork); 3] = [
+    let cases: [(Adjustment, ProxyNetwork); 3] = [
         (
             |config| config.settings.is_proxy_address_stated = true,
             bridge(&[]),

@@ -28,7 +28,7 @@ pub(in crate::naming::labels) fn read_sites(
     // The hosts of the matchers of each site, by the number in its key.
     let mut picked: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for label in hosts(facts, prefix) {
-        if let Some((number, _)) = label.key[prefix.len()..].split_once('.') {
+        if let Some((number, _)) = label.key.trim_prefix(prefix).split_once('.') {
             picked.entry(number).or_default().extend(label.hosts);
         }
     }
@@ -51,7 +51,7 @@ pub(in crate::naming::labels) fn spared_hosts(
     let mut spared = Vec::new();
     if may_negate {
         for_each_site(facts, prefix, |block, site| {
-            spared.extend(spared_by(block, site))
+            spared.extend(spared_by(block, site));
         });
     }
     spared
