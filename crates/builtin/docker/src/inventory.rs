@@ -263,6 +263,7 @@ impl ContainerInventory {
         for id in self.ids_where(Verdict::is_inherited) {
             self.judge(&id, now, actions);
         }
+        self.review_networks();
     }
 
     /// Holds all rows until the next list.
