@@ -1,10 +1,12 @@
 //! Applies the rules of `portolan_sites` to all sites of a directive.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use portolan_sites::{LeftOutReason, ProxyHost, ProxyNetwork, SiteFacts, decide};
+use portolan_sites::{
+    BoundSockets, LeftOutReason, Listener, ProxyHost, ProxyNetwork, SiteFacts, decide,
+};
 use portolan_source::LeftOutSite;
 
 use crate::site::Site;
@@ -36,6 +38,12 @@ impl DecidedSites {
         network_of: impl Fn(&str) -> &'n ProxyNetwork,
         host: &ProxyHost<'_>,
     ) -> Self {
+        let mut bound = HashMap::<_, BoundSockets>::new();
+        for site in &sites {
+            let sockets = bound.entry(Arc::clone(&site.root)).or_default();
+            sockets.add(&site.service.listeners, network_of(&site.root), host);
+        }
+
         // The sort keeps the sites of one proxy together.
         let mut by_name: Vec<_> = sites.iter().enumerate().collect();
         by_name.sort_by_key(|(_, site)| site.name_key());
@@ -49,7 +57,15 @@ impl DecidedSites {
             for of_proxy in with_name.chunk_by(|(_, one), (_, other)| one.root == other.root) {
                 let (_, first) = of_proxy[0];
                 let network = network_of(&first.root);
-                let facts: Vec<_> = of_proxy.iter().map(|(_, site)| facts_of(site)).collect();
+                let listeners: Vec<_> = of_proxy
+                    .iter()
+                    .map(|(_, site)| bound[&site.root].narrow(&site.service.listeners, host))
+                    .collect();
+                let facts: Vec<_> = of_proxy
+                    .iter()
+                    .zip(&listeners)
+                    .map(|((_, site), listeners)| facts_of(site, listeners))
+                    .collect();
                 match decide(&facts, network, host) {
                     Ok(addresses) => {
                         is_served = true;
@@ -84,11 +100,11 @@ impl DecidedSites {
     }
 }
 
-fn facts_of(site: &Site) -> SiteFacts<'_> {
+fn facts_of<'s>(site: &'s Site, listeners: &'s [Listener]) -> SiteFacts<'s> {
     SiteFacts {
         name: &site.name,
         action: site.service.action,
-        listeners: &site.service.listeners,
+        listeners,
     }
 }
 

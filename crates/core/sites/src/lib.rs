@@ -17,6 +17,7 @@ mod directory;
 mod facts;
 mod reason;
 mod rules;
+mod sockets;
 
 pub use self::container::{ContainerMount, Proxy, ProxyContainer, ProxyProduct};
 pub use self::directory::{
@@ -28,3 +29,4 @@ pub use self::facts::{
 };
 pub use self::reason::LeftOutReason;
 pub use self::rules::decide;
+pub use self::sockets::BoundSockets;
