@@ -3,6 +3,7 @@
 //! The question is always about one wildcard: what happens to a request for a name that it matches, and that no
 //! matcher lists?
 
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
@@ -53,6 +54,19 @@ pub struct Matcher {
     is_well_known: bool,
     /// Whether it has another condition, such as a path or a client address.
     is_conditional: bool,
+    paths: PathCondition,
+    /// A hash of its conditions, which tells it from other matchers with the same effect on unlisted names.
+    fingerprint: u64,
+}
+
+/// The `path` of a matcher, by which Caddy sorts directives.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+enum PathCondition {
+    #[default]
+    None,
+    Specific,
+    /// It is `/*`.
+    Any,
 }
 
 /// The share of the requests for unlisted names that a matcher accepts.
@@ -149,8 +163,8 @@ pub fn listeners<'b>(
     let mut listeners: Vec<_> = binds
         .into_iter()
         .map(|bind| match bound_address(bind) {
-            // Caddy takes both families at either of the unspecified addresses.
-            Some(address) if address.is_unspecified() => listener,
+            // Caddy takes both families at either of the unspecified addresses, unless the network is named.
+            Some(address) if address.is_unspecified() && !bind.starts_with("tcp6/") => listener,
             Some(address) => Listener {
                 address,
                 ..listener
@@ -207,6 +221,12 @@ impl Matcher {
 
     /// Adds one condition of a named matcher, such as `["host", "wiki.example.org"]`.
     pub fn add(&mut self, words: &[&str]) {
+        let mut hasher = DefaultHasher::new();
+        (self.fingerprint, words).hash(&mut hasher);
+        self.fingerprint = hasher.finish();
+        if let ["path", _] = words {
+            self.paths = PathCondition::Specific;
+        }
         match words {
             ["host", hosts @ ..] => {
                 Arc::make_mut(self.host_wildcards.get_or_insert_default()).extend(wildcards(hosts));
@@ -214,7 +234,7 @@ impl Matcher {
             ["not", "host", hosts @ ..] => {
                 Arc::make_mut(&mut self.excluded_wildcards).extend(wildcards(hosts));
             }
-            ["path", "/*" | "*"] => {}
+            ["path", "/*" | "*"] => self.paths = PathCondition::Any,
             ["path", paths @ ..] if paths.iter().all(|path| path.starts_with("/.well-known/")) => {
                 self.is_well_known = true;
             }
@@ -256,31 +276,46 @@ impl Walk<'_> {
     /// Runs directives in the order that Caddy gives them: by their kind, and those with a matcher first.
     fn run_sorted(&mut self, directives: &[Directive]) -> Outcome {
         let mut sorted: Vec<_> = directives.iter().collect();
-        sorted.sort_by_key(|directive| {
-            let is_for_all = directive.matcher == Matcher::default();
-            // A path goes before a named matcher, so one that takes only some requests may have its turn.
-            let takes_all = directive.matcher.coverage(self.wildcard) == Coverage::All;
-            (directive.kind, takes_all, is_for_all)
-        });
+        sorted.sort_by_key(|directive| (directive.kind, directive.matcher == Matcher::default()));
+        // A longer path goes before a shorter one, but does not pass a matcher without a path.
+        let have_paths = |one: &&Directive, next: &&Directive| {
+            one.kind == next.kind
+                && one.matcher.paths.min(next.matcher.paths) != PathCondition::None
+        };
+        for neighbors in sorted.chunk_by_mut(have_paths) {
+            neighbors.sort_by_key(|directive| directive.matcher.paths);
+        }
         self.run(sorted)
     }
 
     fn run<'d>(&mut self, directives: impl IntoIterator<Item = &'d Directive>) -> Outcome {
         let mut is_handled = false;
+        // Caddy joins a `handle` with one directly before it that has the same matcher.
+        let mut joinable = None;
+        // The requests that one `handle` has taken without ending them skip the others.
+        let mut is_bypassed = false;
         for directive in directives {
+            let is_joined = joinable.take() == Some(&directive.matcher);
             let coverage = directive.matcher.coverage(self.wildcard);
             let is_handle = directive.kind == DirectiveKind::Handle;
             // Beside `host` matchers, an expression picks some more names, and hardly all of them.
             let picks_others = self.picks_names && directive.matcher.has_host_expression;
-            if coverage == Coverage::None || picks_others || (is_handle && is_handled) {
+            if coverage == Coverage::None || picks_others || (is_handle && is_handled && !is_joined)
+            {
                 continue;
             }
             match self.run_one(directive, coverage) {
                 Outcome::Served => return Outcome::Served,
-                Outcome::Ended if coverage == Coverage::All => return Outcome::Ended,
+                Outcome::Ended if coverage == Coverage::All && !(is_handle && is_bypassed) => {
+                    return Outcome::Ended;
+                }
+                Outcome::Open if is_handle && coverage == Coverage::Some => is_bypassed = true,
                 Outcome::Ended | Outcome::Open => {}
             }
-            is_handled |= is_handle && coverage == Coverage::All;
+            if is_handle && coverage == Coverage::All {
+                is_handled = true;
+                joinable = Some(&directive.matcher);
+            }
         }
         Outcome::Open
     }
@@ -305,7 +340,7 @@ impl Walk<'_> {
                 let has_branches = directive
                     .inner
                     .iter()
-                    .any(|inner| inner.matcher != Matcher::default());
+                    .any(|inner| inner.matcher.coverage(self.wildcard) != Coverage::All);
                 // A plugin that is all that the fallback has must be its handler.
                 let is_fallback = coverage == Coverage::All && !has_branches;
                 if outcome == Outcome::Open && is_fallback && has_plugin {

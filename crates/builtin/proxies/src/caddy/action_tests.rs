@@ -20,6 +20,8 @@ async fn a_wildcard_that_serves_nothing_gives_no_name() {
         "handle {\nabort\n}\nreverse_proxy app",
         "handle /.well-known/* {\nfile_server\n}\nhandle {\nredir https://example.org\n}",
         "invoke closed",
+        "@rest not host 192.0.2.1\nhandle @rest {\n}\nhandle /app/* {\nfile_server\n}",
+        "route {\nhandle {\n}\nencode gzip\nhandle {\nfile_server\n}\n}",
     ] {
         assert_eq!(summary_of(body).await, "", "{body}");
     }
@@ -39,6 +41,10 @@ async fn a_wildcard_that_may_serve_a_request_gives_its_name() {
         "webdav",
         "webdav\nabort",
         "invoke open",
+        "handle /app/* {\nencode gzip\n}\nhandle {\nabort\n}\nfile_server",
+        "handle /* {\nabort\n}\nhandle /app/* {\nfile_server\n}",
+        "handle {\nabort\n}\nhandle /* {\nfile_server\n}",
+        "handle {\nencode gzip\n}\nhandle {\nfile_server\n}",
     ] {
         assert_eq!(summary_of(body).await, "*", "{body}");
     }
@@ -102,6 +108,7 @@ async fn a_site_listens_where_its_address_and_its_binds_say() {
         ),
         ("", "a.example.org", "bind tcp4/localhost", "127.0.0.1:443s"),
         ("", "a.example.org", "bind ::", "0.0.0.0:443s"),
+        ("", "a.example.org", "bind tcp6/[::]", "[::]:443s"),
         ("", "a.example.org", "bind tailscale/a", "unknown"),
         ("", "a.example.org:{$PORT}", "", "unknown"),
         ("", ":8080", PICKS, "0.0.0.0:8080"),

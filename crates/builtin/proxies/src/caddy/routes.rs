@@ -19,7 +19,7 @@ pub(super) struct Routes<'t> {
     pub(super) conditions: Vec<Word<'t>>,
     /// The names of the routes that it invokes, in the order in which `directives` has them.
     pub(super) invoked: Vec<String>,
-    /// The directives that are not passive. Those of the invoked routes are still missing.
+    /// The directives, without most passive ones. Those of the invoked routes are still missing.
     pub(super) directives: Vec<Directive>,
     /// The number of directives at any depth, and of the wildcards in their matchers.
     pub(super) directive_cost: usize,
@@ -80,17 +80,20 @@ impl<'l, 't> RoutesWalk<'l, 't> {
             .filter(is_definition)
             .map(|line| (line.first_word(), NamedMatcher::Unused(line)));
         self.scopes.push(definitions.collect());
-        let directives = lines
-            .iter()
-            .filter(|line| !is_definition(line))
-            .filter_map(|line| self.read_directive(line))
-            .collect();
+        let mut directives: Vec<Directive> = Vec::new();
+        for line in lines.iter().filter(|line| !is_definition(line)) {
+            // A passive directive matters only because it may keep two `handle` blocks apart.
+            let keeps_passive = directives
+                .last()
+                .is_some_and(|last| last.kind == DirectiveKind::Handle);
+            directives.extend(self.read_directive(line, keeps_passive));
+        }
         self.scopes.pop();
         directives
     }
 
-    /// Reads a line of a block, and returns its directive unless that is passive.
-    fn read_directive(&mut self, line: &'l Line<'t>) -> Option<Directive> {
+    /// Reads a line of a block, and returns its directive if that is needed.
+    fn read_directive(&mut self, line: &'l Line<'t>, keeps_passive: bool) -> Option<Directive> {
         let name = line.first_word();
         // An unknown variable can stand for whole directives.
         if line.is_gap() || name.starts_with("{$") {
@@ -120,7 +123,7 @@ impl<'l, 't> RoutesWalk<'l, 't> {
             inner = Vec::new();
             self.routes.invoked.truncate(invoked_count);
         }
-        if kind == DirectiveKind::Passive {
+        if kind == DirectiveKind::Passive && !keeps_passive {
             return None;
         }
         self.routes.directive_cost += 1 + wildcard_count;
