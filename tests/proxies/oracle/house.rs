@@ -1,7 +1,6 @@
 //! A LAN without a route out, in which a client asks the host of a proxy for pages.
 
 use std::collections::BTreeSet;
-use std::fs;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpStream};
 use std::os::unix::fs::symlink;
 use std::path::PathBuf;
