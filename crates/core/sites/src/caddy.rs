@@ -46,8 +46,8 @@ pub enum DirectiveKind {
 pub struct Matcher {
     /// The wildcards among the arguments of `host`, if it has that condition.
     host_wildcards: Option<Arc<Vec<String>>>,
-    /// The wildcards among the arguments of `not host`.
-    excluded_wildcards: Arc<Vec<String>>,
+    /// The wildcards among the arguments of `not host`, if it has that condition.
+    excluded_wildcards: Option<Arc<Vec<String>>>,
     /// Whether it selects hosts by an expression or a header.
     has_host_expression: bool,
     /// Whether it matches only the paths at which certificate authorities and clients look for metadata.
@@ -93,6 +93,8 @@ struct Walk<'w> {
     wildcard: &'w str,
     /// Whether the site picks names with `host` matchers, so that its wildcard may be only for the certificate.
     picks_names: bool,
+    /// Whether the requests are for the names in `not host` instead.
+    is_for_excluded: bool,
     /// Whether the requests have passed a directive of which we cannot tell whether it serves them.
     is_in_doubt: bool,
 }
@@ -145,6 +147,7 @@ pub fn action(directives: &[Directive], wildcard: &str, picks_names: bool) -> Si
     let mut walk = Walk {
         wildcard,
         picks_names,
+        is_for_excluded: false,
         is_in_doubt: false,
     };
     // In a site that picks its names, a plugin is more often a filter such as a rate limit than a handler.
@@ -153,6 +156,28 @@ pub fn action(directives: &[Directive], wildcard: &str, picks_names: bool) -> Si
     } else {
         SiteAction::Rejects
     }
+}
+
+/// Returns whether a site rejects the names below `wildcard`, apart from those in its `not host` matchers.
+pub fn serves_only_excluded(directives: &[Directive], wildcard: &str, picks_names: bool) -> bool {
+    let mut walk = Walk {
+        wildcard,
+        picks_names,
+        is_for_excluded: true,
+        is_in_doubt: false,
+    };
+    action(directives, wildcard, picks_names) == SiteAction::Rejects
+        && walk.run_sorted(directives) == Outcome::Served
+}
+
+/// Returns whether the host of a site's address matches all that `host` does. A star stands for one label.
+pub fn covers(site_host: &str, host: &str) -> bool {
+    let own = site_host.split('.');
+    let other = host.split('.');
+    own.clone().count() == other.clone().count()
+        && own
+            .zip(other)
+            .all(|(own, other)| own == "*" || own.eq_ignore_ascii_case(other))
 }
 
 /// Returns the listeners of a site that has `listener` without `bind`, and these arguments of `bind`.
@@ -232,7 +257,8 @@ impl Matcher {
                 Arc::make_mut(self.host_wildcards.get_or_insert_default()).extend(wildcards(hosts));
             }
             ["not", "host", hosts @ ..] => {
-                Arc::make_mut(&mut self.excluded_wildcards).extend(wildcards(hosts));
+                Arc::make_mut(self.excluded_wildcards.get_or_insert_default())
+                    .extend(wildcards(hosts));
             }
             ["path", "/*" | "*"] => self.paths = PathCondition::Any,
             ["path", paths @ ..] if paths.iter().all(|path| path.starts_with("/.well-known/")) => {
@@ -262,7 +288,10 @@ impl Matcher {
                 .any(|listed| listed == "*" || listed.eq_ignore_ascii_case(wildcard))
         };
         let is_selected = self.host_wildcards.as_deref().is_none_or(has_wildcard);
-        if !is_selected || has_wildcard(&self.excluded_wildcards) || self.is_well_known {
+        if !is_selected
+            || self.excluded_wildcards.as_deref().is_some_and(has_wildcard)
+            || self.is_well_known
+        {
             Coverage::None
         } else if self.is_conditional || self.has_host_expression {
             Coverage::Some
@@ -302,6 +331,9 @@ impl Walk<'_> {
             let picks_others = self.picks_names && directive.matcher.has_host_expression;
             if coverage == Coverage::None || picks_others || (is_handle && is_handled && !is_joined)
             {
+                continue;
+            }
+            if self.is_for_excluded && directive.matcher.excluded_wildcards.is_some() {
                 continue;
             }
             match self.run_one(directive, coverage) {

@@ -1,6 +1,6 @@
 //! Reads the host and the port in the address of a site.
 
-use portolan_sites::Listener;
+use portolan_sites::{Listener, caddy};
 use portolan_table::SitePort;
 
 use super::options::GlobalOptions;
@@ -53,12 +53,7 @@ impl SiteAddress {
         if self.host.is_empty() || self.host == "*" || self.host.contains('{') {
             return true;
         }
-        let own = self.host.split('.');
-        let other = wildcard.split('.');
-        own.clone().count() == other.clone().count()
-            && own
-                .zip(other)
-                .all(|(own, other)| own == "*" || own.eq_ignore_ascii_case(other))
+        caddy::covers(&self.host, wildcard)
     }
 
     /// Returns the socket of the address, without regard to `bind`. `has_tls` says whether the site has that directive.

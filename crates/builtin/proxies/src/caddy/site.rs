@@ -12,6 +12,7 @@ use super::options::GlobalOptions;
 use super::routes::Routes;
 use super::syntax::Word;
 use crate::MAX_DEPTH;
+use crate::environment::EnvVariables;
 use crate::findings::{Findings, OmissionCause};
 use crate::site::{SiteService, link_order};
 
@@ -66,7 +67,6 @@ impl<'r, 't> SiteReader<'r, 't> {
         let picks_names = all_routes.iter().any(|routes| !routes.hosts.is_empty());
         let has_gap = all_routes.iter().any(|routes| routes.has_gap);
         let mut has_unlisted_names = false;
-        let mut has_idle_wildcard = false;
         for (address, word) in addresses.iter().zip(&site.addresses) {
             // The part that cannot be read may pick names.
             let service = SiteService {
@@ -74,7 +74,6 @@ impl<'r, 't> SiteReader<'r, 't> {
                 ..self.service(std::slice::from_ref(address), site, &binds)
             };
             let is_idle = service.action == SiteAction::Rejects;
-            has_idle_wildcard |= is_idle;
             has_unlisted_names |= is_idle || address.host.is_empty();
             if is_idle && has_gap && !picks_names {
                 findings.omit(OmissionCause::DoubtfulWildcard, word.place());
@@ -85,13 +84,8 @@ impl<'r, 't> SiteReader<'r, 't> {
 
         let mut service = self.service(&addresses, site, &binds);
         for routes in all_routes {
-            // A site that rejects all names but some has those as its sites.
-            let excluded = if has_idle_wildcard {
-                &routes.excluded_hosts[..]
-            } else {
-                &[]
-            };
-            for word in routes.hosts.iter().chain(excluded) {
+            let spared = self.spared(site, &addresses, routes, picks_names, findings.variables());
+            for word in routes.hosts.iter().chain(spared) {
                 let host = with_variables(&word.text, findings.variables());
                 // A matcher sees only the requests that the addresses of its site have let in.
                 let is_beyond_site = host.contains('*') && !self.covers(&addresses, &host);
@@ -113,6 +107,36 @@ impl<'r, 't> SiteReader<'r, 't> {
         {
             findings.omit(OmissionCause::TooComplex, address.place());
         }
+    }
+
+    /// Returns the hosts in the `not host` matchers of `routes` that a site serves while it rejects all others.
+    fn spared(
+        &mut self,
+        site: &'r SiteBlock<'t>,
+        addresses: &[SiteAddress],
+        routes: &'r Routes<'t>,
+        picks_names: bool,
+        variables: &EnvVariables,
+    ) -> Vec<&'r Word<'t>> {
+        let mut spared = Vec::new();
+        if routes.excluded_hosts.is_empty() {
+            return spared;
+        }
+        for wildcard in addresses
+            .iter()
+            .filter(|address| address.host.contains('*'))
+        {
+            self.cost += routes.excluded_hosts.len();
+            let directives = self.resolve(&site.routes, &mut Vec::new());
+            if caddy::serves_only_excluded(&directives, &wildcard.host, picks_names) {
+                let below = routes
+                    .excluded_hosts
+                    .iter()
+                    .filter(|word| wildcard.covers(&with_variables(&word.text, variables)));
+                spared.extend(below);
+            }
+        }
+        spared
     }
 
     /// Returns whether a site with these addresses may get the requests for all names of `wildcard`.

@@ -58,6 +58,11 @@ async fn the_host_matchers_that_a_site_uses_give_names() {
             "@a host a.example.org\nabort @a\n@b header Host b*\nabort @b",
             "a Expression@Caddyfile:4",
         ),
+        (
+            "@a not host a.example.org\nredir @a https://a.example.org",
+            "",
+        ),
+        ("@a not host a.example.net\nabort @a\nfile_server", ""),
         ("invoke outer", "routed"),
     ] {
         let text = format!(

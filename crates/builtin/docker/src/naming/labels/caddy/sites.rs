@@ -82,18 +82,21 @@ fn spared_by(block: &Block<'_>, site: Option<&SiteDirectives<'_>>) -> Vec<String
     let Some(site) = site.filter(|site| !site.excluded_hosts.is_empty()) else {
         return Vec::new();
     };
-    let has_idle_wildcard = block
+    let wildcards: Vec<_> = block
         .arguments()
         .filter_map(host)
         .filter(|host| host.starts_with("*."))
         .take(MAX_SEARCHED_WILDCARDS)
-        .any(|host| caddy::action(&site.directives, host, site.picks_names) == SiteAction::Rejects);
-    if !has_idle_wildcard {
-        return Vec::new();
-    }
+        .filter(|host| caddy::serves_only_excluded(&site.directives, host, site.picks_names))
+        .collect();
     site.excluded_hosts
         .iter()
         .filter_map(|word| host(word))
+        .filter(|host| {
+            wildcards
+                .iter()
+                .any(|wildcard| caddy::covers(wildcard, host))
+        })
         .map(str::to_owned)
         .collect()
 }
