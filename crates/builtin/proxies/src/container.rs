@@ -7,6 +7,7 @@ mod selection;
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use portolan_proto::Name;
@@ -18,8 +19,10 @@ use serde::{Deserialize, Serialize};
 
 use self::selection::{Certainty, host_network, select};
 use crate::MAX_VARIABLES;
+use crate::environment::EnvVariables;
 use crate::layout::Layout;
 use crate::mounts::MountMap;
+use crate::tree::RootInputs;
 
 /// The facts about the proxy of one path that its files do not have.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -63,26 +66,42 @@ const FACTS_LIFETIME: Duration = Duration::from_hours(24);
 
 const ASK_AGAIN_DELAY: Duration = Duration::from_secs(10);
 
-/// The variable with the domain of SWAG, and the one with the further names on its certificate.
-const SWAG_DOMAIN: &str = "URL";
-const SWAG_EXTRA_NAMES: &str = "EXTRA_DOMAINS";
-
 impl ProxyFacts {
+    /// Combines the facts with the variables and the domains of the directive, which win.
+    pub(crate) fn inputs(
+        &self,
+        own_variables: &Arc<EnvVariables>,
+        own_domains: &[Name],
+    ) -> RootInputs {
+        let mut inputs = RootInputs {
+            container: self.container.clone(),
+            variables: Arc::clone(own_variables),
+            domains: own_domains.to_vec(),
+            extra_hosts: Vec::new(),
+        };
+        for (name, value) in &self.variables {
+            Arc::make_mut(&mut inputs.variables)
+                .entry(name.clone())
+                .or_insert_with(|| value.clone());
+        }
+        if own_domains.is_empty() {
+            inputs.domains = self.swag_domains();
+            inputs.extra_hosts = self
+                .swag_words(ProxyProduct::SWAG_EXTRA_NAMES)
+                .map(str::to_owned)
+                .collect();
+        }
+        inputs
+    }
+
     /// Returns the domains that complete the names of SWAG.
     pub(crate) fn swag_domains(&self) -> Vec<Name> {
         let wildcards = self
-            .swag_words(SWAG_EXTRA_NAMES)
+            .swag_words(ProxyProduct::SWAG_EXTRA_NAMES)
             .filter_map(|name| name.strip_prefix("*."));
-        self.swag_words(SWAG_DOMAIN)
+        self.swag_words(ProxyProduct::SWAG_DOMAIN)
             .chain(wildcards)
             .filter_map(|domain| Name::from_host(domain).ok())
-            .collect()
-    }
-
-    /// Returns the further hosts for which SWAG has a certificate.
-    pub(crate) fn swag_extra_hosts(&self) -> Vec<String> {
-        self.swag_words(SWAG_EXTRA_NAMES)
-            .map(str::to_owned)
             .collect()
     }
 
@@ -181,7 +200,7 @@ impl ProxyTracker {
     /// Adds the variables with the domain of the proxy, if it has any.
     pub(crate) fn want_domain(&mut self) {
         if self.facts.is_swag() {
-            self.want([SWAG_DOMAIN, SWAG_EXTRA_NAMES]);
+            self.want([ProxyProduct::SWAG_DOMAIN, ProxyProduct::SWAG_EXTRA_NAMES]);
         }
     }
 

@@ -97,7 +97,7 @@ impl<'t> Findings<'t> {
 
     /// Returns the values of the proxy's variables.
     pub(crate) fn variables(&self) -> &'t EnvVariables {
-        &self.root.variables
+        &self.root.inputs.variables
     }
 
     /// Notes that the value of a variable would make a difference.

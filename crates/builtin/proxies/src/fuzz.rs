@@ -14,7 +14,7 @@ use crate::layout::{Evidence, Layout};
 use crate::nginx::NginxFile;
 use crate::site::Proxy;
 use crate::syntax_error::count_lines;
-use crate::tree::{ConfigFile, ConfigRoot, ConfigTree};
+use crate::tree::{ConfigFile, ConfigRoot, ConfigTree, RootInputs};
 
 /// The files of a configuration. The input is divided between them at its first NUL.
 const FILES: [&str; 2] = ["/proxy/main", "/proxy/other"];
@@ -76,8 +76,11 @@ fn tree_of(proxy: Proxy, input: &[u8]) -> ConfigTree {
     ConfigTree {
         roots: vec![ConfigRoot {
             layout: Some(layout),
-            variables: variables.into(),
-            domains: Name::from_host("example.org").into_iter().collect(),
+            inputs: RootInputs {
+                variables: variables.into(),
+                domains: Name::from_host("example.org").into_iter().collect(),
+                ..RootInputs::default()
+            },
             ..ConfigRoot::default()
         }],
         files,

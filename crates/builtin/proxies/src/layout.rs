@@ -127,6 +127,14 @@ impl Layout {
         }
     }
 
+    /// Returns a guess for a file with an unknown name, by which its container can be found.
+    pub(crate) fn of_unknown_file(path: &Path) -> Option<Self> {
+        Some(Self {
+            evidence: Evidence::None,
+            ..Self::of_file(path, Some(Proxy::Nginx))?
+        })
+    }
+
     /// Returns the layout that the proxy has in its container, if the files at the absolute `path` are those that it
     /// starts with.
     pub(crate) fn in_container(&self, container: &KnownContainer, path: &Path) -> Option<Self> {

@@ -16,7 +16,9 @@ use crate::tree::{ConfigRoot, ConfigTree};
 /// The state of a configured path on the disk.
 pub(crate) struct DetectedRoot {
     /// Its layout without regard to a container, or the reason why it cannot be examined.
-    pub(crate) layout: io::Result<Option<Layout>>,
+    layout: io::Result<Option<Layout>>,
+    /// The stand-in for the layout of a file with an unknown name.
+    guess: Option<Layout>,
     is_empty: bool,
 }
 
@@ -38,10 +40,21 @@ pub(crate) struct FileOwner {
 impl DetectedRoot {
     /// Examines a path, which belongs to `proxy` if that is given.
     pub(crate) fn of(path: &str, proxy: Option<Proxy>) -> Self {
+        let layout = Layout::detect(Path::new(path), proxy);
+        let guess = match (&layout, std::path::absolute(path)) {
+            (Ok(None), Ok(file)) => Layout::of_unknown_file(&file),
+            _ => None,
+        };
         Self {
-            layout: Layout::detect(Path::new(path), proxy),
+            layout,
+            guess,
             is_empty: fs::read_dir(path).is_ok_and(|mut entries| entries.next().is_none()),
         }
+    }
+
+    /// Returns the layout by which the container of the proxy is selected.
+    pub(crate) fn layout_or_guess(&self) -> Option<&Layout> {
+        self.layout.as_ref().ok()?.as_ref().or(self.guess.as_ref())
     }
 }
 
@@ -59,9 +72,10 @@ impl RootListings {
             // A root that cannot be listed keeps its files, because its volume may be away.
             let mut root = root.clone();
             root.is_empty = detected.is_empty;
-            let layout = detected
-                .layout
-                .map(|layout| layout.map(|layout| adapt(layout, &root)));
+            let adapted = detected
+                .layout_or_guess()
+                .and_then(|layout| layout_in_container(layout, &root));
+            let layout = detected.layout.map(|layout| adapted.or(layout));
             let listing = match layout {
                 Ok(_) if root.is_empty && root.has_sites && expects_sites => PathListing::Missing,
                 Ok(layout) if let Some(lost) = root.lost_layout(layout.as_ref()) => {
@@ -94,18 +108,18 @@ impl RootListings {
 }
 
 /// Returns the layout that the root has in its container, if that is known and its first file is there.
-fn adapt(detected: Layout, root: &ConfigRoot) -> Layout {
+fn layout_in_container(detected: &Layout, root: &ConfigRoot) -> Option<Layout> {
     let has_start = |layout: &Layout| match (&layout.entries[..], &layout.mounts) {
         ([entry], Some(mounts)) if !paths::is_pattern(entry) => mounts
             .local_path(&layout.pattern(entry))
             .is_some_and(|file| file.symlink_metadata().is_ok()),
         _ => !root.is_empty,
     };
-    root.container
+    root.inputs
+        .container
         .as_ref()
         .and_then(|container| detected.in_container(container, &root.absolute_path))
         .filter(has_start)
-        .unwrap_or(detected)
 }
 
 /// Returns the listing of a root in whose `home` the marker of its layout is no longer found.

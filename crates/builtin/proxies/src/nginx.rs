@@ -331,7 +331,7 @@ fn hosts_of(argument: &str, root: &ConfigRoot) -> Result<Vec<String>, OmissionCa
     }
     // The variable of a template may stand for several arguments.
     let mut hosts = Vec::new();
-    for name in with_variables(argument, &root.variables)?.split_whitespace() {
+    for name in with_variables(argument, &root.inputs.variables)?.split_whitespace() {
         hosts.extend(complete(name, root)?);
     }
     Ok(hosts)
@@ -345,15 +345,17 @@ fn complete(name: &str, root: &ConfigRoot) -> Result<Vec<String>, OmissionCause>
     let Some(start) = name.strip_suffix(".*") else {
         return Ok(vec![name.to_owned()]);
     };
-    if root.domains.is_empty() {
+    if root.inputs.domains.is_empty() {
         return Err(OmissionCause::NoDomain);
     }
     let in_domains = root
+        .inputs
         .domains
         .iter()
         .map(|domain| format!("{start}.{domain}"));
     let prefix = format!("{start}.");
     let certified = root
+        .inputs
         .extra_hosts
         .iter()
         .filter(|host| host.starts_with(&prefix))

@@ -406,15 +406,16 @@ impl ProxyReader {
         self.proxies.ask_for_variables().await;
 
         let variables = self.environment.variables();
-        let mut roots = self.tree.roots.clone();
-        self.proxies.apply(&mut roots, &variables, &self.domains);
-        if roots != self.tree.roots {
-            let mut pairs = roots.iter().zip(&self.tree.roots);
-            if pairs.any(|(new, old)| new.variables != old.variables) {
+        for (index, facts) in self.proxies.facts().enumerate() {
+            let inputs = facts.inputs(&variables, &self.domains);
+            let known = &self.tree.roots[index].inputs;
+            if inputs.variables != known.variables {
                 self.monitor.forget();
             }
-            Arc::make_mut(&mut self.tree).roots = roots;
-            self.is_search_due = true;
+            if inputs != *known {
+                Arc::make_mut(&mut self.tree).roots[index].inputs = inputs;
+                self.is_search_due = true;
+            }
         }
         Ok(detected)
     }
@@ -449,7 +450,7 @@ impl ProxyReader {
             let Some(owner) = owners.get(path) else {
                 return Ok(None);
             };
-            let variables = &tree.roots[owner.root_index].variables;
+            let variables = &tree.roots[owner.root_index].inputs.variables;
             let parsed = ParsedFile::parse(*owner, path, text, variables)?;
             let bytes = parsed.memory();
             let old_bytes = tree.files.get(path).map_or(0, ConfigFile::memory);

@@ -42,6 +42,12 @@ pub(crate) struct ConfigRoot {
     pub(crate) has_sites: bool,
     /// Whether the path is a directory without any entry.
     pub(crate) is_empty: bool,
+    pub(crate) inputs: RootInputs,
+}
+
+/// The facts outside of its files on which the names of a root depend.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct RootInputs {
     /// The container of the proxy, if it is known.
     pub(crate) container: Option<KnownContainer>,
     /// The variables of the proxy.

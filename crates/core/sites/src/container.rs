@@ -88,6 +88,12 @@ impl ContainerMount {
 }
 
 impl ProxyProduct {
+    /// The variable with the domain of SWAG.
+    pub const SWAG_DOMAIN: &str = "URL";
+
+    /// The variable with the further names on the certificate of SWAG.
+    pub const SWAG_EXTRA_NAMES: &str = "EXTRA_DOMAINS";
+
     /// Returns the proxy whose format its configuration has.
     pub fn proxy(self) -> Proxy {
         match self {

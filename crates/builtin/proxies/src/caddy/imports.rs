@@ -238,7 +238,7 @@ impl<'w, 't> ImportExpander<'w, 't> {
 
     /// Asks for the variables whose defaults a file uses, and reports those that may hide a name.
     fn add_defaults(&mut self, path: &Arc<str>, file: &CaddyFile) {
-        let has_container = self.findings.root().container.is_some();
+        let has_container = self.findings.root().inputs.container.is_some();
         for default in &file.defaults {
             self.findings.want_variable(&default.variable);
             if default.is_localhost && !has_container {

@@ -104,7 +104,7 @@ impl HostFiles<'_> {
             return self.is_entry_mounted(container);
         };
         let main_file = ContainerMount::host_path(&container.mounts, configuration);
-        if main_file.is_some_and(|file| file.parent() == Some(self.top)) {
+        if main_file.is_some_and(|file| file == self.top || file.parent() == Some(self.top)) {
             return true;
         }
         // Traefik may have a static file, which overrides what its arguments say. Caddy imports from anywhere.

@@ -117,6 +117,33 @@ async fn paths_mean_what_they_mean_in_the_container() {
 }
 
 #[tokio::test]
+async fn a_file_with_an_unknown_name_is_read_alone_or_in_its_directory() {
+    let nginx = "server { server_name a.example.org; }";
+    for (product, destination, text) in [
+        (
+            ProxyProduct::Caddy,
+            "/etc/caddy/Caddyfile",
+            "a.example.org {\n}\n",
+        ),
+        (ProxyProduct::Nginx, "/etc/nginx/conf.d/default.conf", nginx),
+        (
+            ProxyProduct::Nginx,
+            "/etc/nginx/templates/a.conf.template",
+            nginx,
+        ),
+    ] {
+        for path in ["config", ""] {
+            let mut lab = Lab::new(&[("config", text), ("secrets.yml", "} {{ [")]);
+            lab.files.settings.paths = vec![lab.files.path(path)];
+            lab.run(&[lab.container(product, &[("config", destination)])]);
+            let mut reader = lab.reader();
+            assert_eq!(scan(&mut reader).await, "a", "{destination} {path}");
+            assert_eq!(lab.files.problems(), [""; 0], "{destination} {path}");
+        }
+    }
+}
+
+#[tokio::test]
 async fn the_path_of_this_server_can_differ_from_that_of_the_host() {
     let lab = Lab::new(&[
         ("Caddyfile", "import /etc/caddy/a\n"),
@@ -257,7 +284,7 @@ impl Lab {
     fn listed(&self, containers: &[ProxyContainer]) -> EngineContainers {
         EngineContainers {
             containers: containers.iter().cloned().map(Arc::new).collect(),
-            searched_paths: [self.files.path("")].into(),
+            searched_paths: self.files.settings.paths.iter().cloned().collect(),
             ..EngineContainers::default()
         }
     }

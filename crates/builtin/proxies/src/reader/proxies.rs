@@ -1,15 +1,12 @@
 //! Connects the configured paths of a reader with the containers of their proxies.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_proto::Name;
 use portolan_runtime::clock;
 use portolan_sites::{DirectoryChanges, PathRegistration, ProxyDirectory};
 
 use crate::container::{ProxyFacts, ProxyTracker};
-use crate::environment::EnvVariables;
 use crate::findings::OmissionCause;
 use crate::listing::DetectedRoot;
 use crate::tree::{ConfigRoot, SiteSearch};
@@ -96,7 +93,7 @@ impl RootProxies {
         let state = engines.directory.state();
         let mut has_changed = false;
         for (tracker, detected) in self.trackers.iter_mut().zip(detected) {
-            if let Ok(Some(layout)) = &detected.layout {
+            if let Some(layout) = detected.layout_or_guess() {
                 let network = tracker.facts().network.clone();
                 tracker.follow(&state, layout, clock::now());
                 has_changed |= network != tracker.facts().network;
@@ -137,29 +134,5 @@ impl RootProxies {
             has_changed |= tracker.ask(&engines.directory, clock::now()).await;
         }
         has_changed
-    }
-
-    /// Gives each root its container, its variables and its domains. The directive's own ones win.
-    pub(super) fn apply(
-        &self,
-        roots: &mut [ConfigRoot],
-        own_variables: &Arc<EnvVariables>,
-        own_domains: &[Name],
-    ) {
-        for (root, facts) in roots.iter_mut().zip(self.facts()) {
-            root.container.clone_from(&facts.container);
-            root.variables = Arc::clone(own_variables);
-            for (name, value) in &facts.variables {
-                Arc::make_mut(&mut root.variables)
-                    .entry(name.clone())
-                    .or_insert_with(|| value.clone());
-            }
-            if own_domains.is_empty() {
-                root.domains = facts.swag_domains();
-                root.extra_hosts = facts.swag_extra_hosts();
-            } else {
-                root.domains = own_domains.to_vec();
-            }
-        }
     }
 }
