@@ -33,6 +33,11 @@ enum PathSetting {
 /// The directories beside the main file of nginx or Caddy that usually have the sites, the most likely first.
 const SITE_DIRECTORIES: [&str; 4] = ["conf.d", "sites-enabled", "templates", "sites"];
 
+const SITE_EXTENSIONS: [&str; 3] = ["conf", "template", "caddy"];
+
+/// The directories of a host that no single program has to itself.
+const GENERAL_DIRECTORIES: [&str; 6] = ["/", "/etc", "/mnt", "/opt", "/root", "/srv"];
+
 const TRAEFIK_EXTENSIONS: [&str; 3] = ["yml", "yaml", "toml"];
 
 const WEB_PORTS: [u16; 2] = [80, 443];
@@ -201,9 +206,7 @@ fn caddy_paths(mounts: &[ContainerMount], main_file: &Path) -> Option<Vec<PathBu
     if has_extension(main_file, &["json"]) {
         return None;
     }
-    let mut paths: Vec<_> = main_path(mounts, main_file, "Caddyfile")
-        .into_iter()
-        .collect();
+    let mut paths: Vec<_> = main_path(mounts, main_file).into_iter().collect();
     paths.extend(site_paths(mounts, main_file.parent()?));
     Some(paths)
 }
@@ -211,16 +214,27 @@ fn caddy_paths(mounts: &[ContainerMount], main_file: &Path) -> Option<Vec<PathBu
 fn nginx_paths(mounts: &[ContainerMount], main_file: &Path) -> Option<Vec<PathBuf>> {
     // A main file that is mounted beside directories of sites rarely has sites itself.
     let mut paths = site_paths(mounts, main_file.parent()?);
-    paths.extend(main_path(mounts, main_file, "nginx.conf"));
+    paths.extend(main_path(mounts, main_file));
     Some(paths)
 }
 
-/// Returns the directory of the main file, or the file if it is mounted alone or would not be recognized there.
-fn main_path(mounts: &[ContainerMount], main_file: &Path, usual_name: &str) -> Option<PathBuf> {
-    let file = ContainerMount::host_path(mounts, main_file)?;
-    match ContainerMount::host_path(mounts, main_file.parent()?) {
-        Some(directory) if directory.join(usual_name) == file => Some(directory),
-        _ => Some(file),
+/// Returns the path for the main file, if that is mounted.
+fn main_path(mounts: &[ContainerMount], main_file: &Path) -> Option<PathBuf> {
+    ContainerMount::host_path(mounts, main_file).map(directory_of)
+}
+
+/// Returns the directory of a file, unless that has much else, as `/etc` or a home directory does. A container
+/// that mounts a file misses its new versions, and cannot start while it is absent.
+fn directory_of(file: PathBuf) -> PathBuf {
+    let is_general = |directory: &Path| {
+        GENERAL_DIRECTORIES
+            .iter()
+            .any(|general| directory == Path::new(general))
+            || directory.parent() == Some(Path::new("/home"))
+    };
+    match file.parent() {
+        Some(directory) if !is_general(directory) => directory.to_owned(),
+        _ => file,
     }
 }
 
@@ -231,7 +245,15 @@ fn site_paths(mounts: &[ContainerMount], home: &Path) -> Vec<PathBuf> {
         let directory = home.join(name);
         let mut inside: Vec<_> = mounted_below(mounts, &directory).collect();
         inside.sort_by_key(|mount| &mount.destination);
-        paths.extend(inside.into_iter().map(|mount| mount.source.clone()));
+        for mount in inside {
+            let source = mount.source.clone();
+            let is_file = has_extension(&mount.destination, &SITE_EXTENSIONS);
+            paths.push(if is_file {
+                directory_of(source)
+            } else {
+                source
+            });
+        }
     }
     paths
 }

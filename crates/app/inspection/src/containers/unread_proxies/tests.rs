@@ -70,17 +70,19 @@ fn the_line_has_the_narrowest_path_with_the_sites() {
             "/s/data:/data /s/conf:/etc/caddy",
             "/s/conf",
         ),
+        (Caddy, CADDYFILE, "/s/Caddyfile:/etc/caddy/Caddyfile", "/s"),
+        (Caddy, "/etc/caddy/home.caddy", "/s:/etc/caddy", "/s"),
         (
             Caddy,
             CADDYFILE,
-            "/s/Caddyfile:/etc/caddy/Caddyfile",
-            "/s/Caddyfile",
+            "/root/Caddyfile:/etc/caddy/Caddyfile",
+            "/root/Caddyfile",
         ),
         (
             Caddy,
-            "/etc/caddy/home.caddy",
-            "/s:/etc/caddy",
-            "/s/home.caddy",
+            CADDYFILE,
+            "/home/me/Caddyfile:/etc/caddy/Caddyfile",
+            "/home/me/Caddyfile",
         ),
         (CaddyDockerProxy, "/base/Caddyfile", "/s:/base", "/s"),
         (
@@ -113,13 +115,13 @@ fn the_line_has_the_narrowest_path_with_the_sites() {
             Nginx,
             NGINX_CONF,
             "/s/a.conf:/etc/nginx/conf.d/default.conf",
-            "/s/a.conf",
+            "/s",
         ),
         (
             Nginx,
             NGINX_CONF,
             "/dev/null:/etc/nginx/conf.d/default.conf /s/nginx.conf:/etc/nginx/nginx.conf",
-            "/s/nginx.conf",
+            "/s",
         ),
         (Traefik, "/etc/traefik/rules", "/s:/etc/traefik", "/s/rules"),
         (
@@ -143,10 +145,10 @@ fn the_line_has_the_narrowest_path_with_the_sites() {
 
 #[test]
 fn the_other_mounts_of_a_configuration_are_named_too() {
-    let mounted = "/s/nginx.conf:/etc/nginx/nginx.conf /s/sites:/etc/nginx/conf.d";
+    let mounted = "/m/nginx.conf:/etc/nginx/nginx.conf /s/sites:/etc/nginx/conf.d";
     let hint = hint(proxy(ProxyProduct::Nginx, NGINX_CONF, mounted)).unwrap();
     assert_eq!(value(&hint), Some("/s/sites"));
-    assert!(hint.contains("Some are in /s/nginx.conf,"), "{hint}");
+    assert!(hint.contains("Some are in /m,"), "{hint}");
 }
 
 #[test]
