@@ -10,6 +10,7 @@ use portolan_testkit::wait::eventually;
 use super::containers::ContainerNames;
 use super::host::Host;
 use super::known_hosts::KnownHosts;
+use super::proxy_facts::ProxyFacts;
 use super::sightings::Sightings;
 use super::sites::ProxySites;
 use crate::blocklist::nginx::ListServer;
@@ -55,6 +56,7 @@ stores! {
     secondary_zones => SecondaryZones "needs mounts, faketime",
     known_hosts => KnownHosts "needs mounts, faketime",
     container_names => ContainerNames "needs mounts, faketime",
+    proxy_facts => ProxyFacts "needs mounts, faketime",
     proxy_sites => ProxySites "needs mounts, faketime",
 }
 

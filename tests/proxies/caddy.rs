@@ -177,6 +177,7 @@ impl Generator {
 fn compare(directory: &Path) -> anyhow::Result<()> {
     let expected = adapted_names(directory)?;
     let server = serve(directory)?;
+    // The list also has the wildcards that are left out.
     let served: BTreeSet<_> = sites(&server)?
         .iter()
         .filter_map(|site| Some(site["name"].as_str()?.to_owned()))
@@ -189,7 +190,7 @@ fn compare(directory: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Returns the host matchers of each site, without its wildcards if it has others inside.
+/// Returns the host matchers of all sites.
 fn adapted_names(directory: &Path) -> anyhow::Result<BTreeSet<String>> {
     let output = program::command("current-caddy")
         .args(["adapt", "--config", "Caddyfile"])
@@ -208,14 +209,7 @@ fn adapted_names(directory: &Path) -> anyhow::Result<BTreeSet<String>> {
     let mut names = BTreeSet::new();
     for server in servers.values() {
         for route in server["routes"].as_array().into_iter().flatten() {
-            let inner = hosts_in(&route["handle"], server);
-            let outer = hosts_in(&route["match"], server);
-            names.extend(
-                outer
-                    .into_iter()
-                    .filter(|host| inner.is_empty() || !host.starts_with('*')),
-            );
-            names.extend(inner);
+            names.extend(hosts_in(route, server));
         }
     }
     names.retain(|host| host != "localhost" && host.parse::<IpAddr>().is_err());

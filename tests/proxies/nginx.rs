@@ -26,6 +26,9 @@ struct Generator<'a> {
 /// The response of the default site.
 const NO_SITE: &str = "no site";
 
+/// A line with which a site serves files, so that its wildcard counts.
+const FILES: &str = "root html;";
+
 /// The number of lines from the start of a site to its names.
 const NAME_OFFSET: usize = 2;
 
@@ -168,7 +171,7 @@ impl Generator<'_> {
             let other = self.pick(&DIRECTIVES);
             let port = self.port;
             text.push_str(&format!(
-                "server {{\nlisten 127.0.0.1:{port};\n{names}\n{other}\nreturn 200 '{place}';\n}}\n"
+                "server {{\nlisten 127.0.0.1:{port};\n{names}\n{other}\n{FILES}\nlocation = / {{ return 200 '{place}'; }}\n}}\n"
             ));
         }
         Ok(())

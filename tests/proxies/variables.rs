@@ -16,7 +16,7 @@ fn one_variable_has_the_paths_of_several_proxies() -> anyhow::Result<()> {
     write(
         directory,
         "caddy/Caddyfile",
-        "caddy.{$ZONE}, *.one.{$ZONE} {\n}\n{$SITES} {\n}\n",
+        "caddy.{$ZONE}, *.one.{$ZONE} {\nfile_server\n}\n{$SITES} {\nfile_server\n}\n",
     )?;
     write(
         directory,
