@@ -34,6 +34,8 @@ struct NginxWalk<'w, 't> {
     open_files: Vec<&'t Arc<str>>,
     /// The files that have been read at least once.
     read_files: HashSet<&'t Arc<str>>,
+    /// Whether the `http` block has a `root`, which servers inherit.
+    has_common_files: bool,
     budget: ExpansionBudget,
 }
 
@@ -43,6 +45,9 @@ struct ServerBlock<'t> {
     names: Vec<(&'t str, Place)>,
     listeners: BTreeSet<Listener>,
     has_ssl_on: bool,
+    has_certificate: bool,
+    /// Whether it has files of its own to serve, or inherits some.
+    has_files: bool,
     routing: Routing,
     /// Its locations whose effect depends on an include.
     locations: Vec<(LocationKind, &'t [Statement])>,
@@ -80,6 +85,7 @@ pub(crate) fn find_sites<'t>(
         findings,
         open_files: Vec::new(),
         read_files: HashSet::new(),
+        has_common_files: false,
         budget: ExpansionBudget::new(MAX_COST),
     };
     for entry in &layout.entries {
@@ -219,13 +225,20 @@ impl<'t> NginxWalk<'_, 't> {
         statements: &'t [Statement],
         mut server: Option<&mut ServerBlock<'t>>,
     ) {
+        self.has_common_files |= server.is_none()
+            && statements
+                .iter()
+                .any(|statement| matches!(statement, Statement::Files));
         for statement in statements {
             match (statement, server.as_deref_mut()) {
                 (Statement::Include { pattern, line }, server) => {
                     self.include(pattern, &Place::new(path, *line), server);
                 }
                 (Statement::Server(statements), None) => {
-                    let mut server = ServerBlock::default();
+                    let mut server = ServerBlock {
+                        has_files: self.has_common_files,
+                        ..ServerBlock::default()
+                    };
                     self.read(path, statements, Some(&mut server));
                     self.add_server(server);
                 }
@@ -235,6 +248,8 @@ impl<'t> NginxWalk<'_, 't> {
                 }
                 (Statement::Listen(listener), Some(server)) => server.add_listener(*listener),
                 (Statement::SslOn, Some(server)) => server.has_ssl_on = true,
+                (Statement::Certificate, Some(server)) => server.has_certificate = true,
+                (Statement::Files, Some(server)) => server.has_files = true,
                 (Statement::Routing(step), Some(server)) => server.routing.add(*step),
                 (Statement::Location(kind, statements), Some(server)) => {
                     self.budget.hold(ENTRY_BYTES);
@@ -305,10 +320,13 @@ impl ServerBlock<'_> {
                 listeners.push(Listener::UNKNOWN);
             }
         }
+        // Such a block shows at most the welcome page that comes with nginx.
+        let has_only_certificate =
+            self.has_certificate && !self.has_files && routing == Routing::default();
         SiteService {
             port,
             listeners: listeners.into(),
-            action: if routing.ends_all() {
+            action: if has_only_certificate || routing.ends_all() {
                 SiteAction::Rejects
             } else {
                 SiteAction::Serves

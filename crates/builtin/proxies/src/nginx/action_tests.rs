@@ -9,6 +9,7 @@ async fn a_wildcard_whose_requests_all_end_gives_no_name() {
         "return 444; location / { proxy_pass http://app; }",
         "rewrite ^(.*)$ https://$host$1 permanent;",
         "ssl_reject_handshake on;",
+        "listen 443 ssl; ssl_certificate a.pem; include /etc/letsencrypt/options.conf;",
         "deny all;",
         "if ($host = a.example.org) { return 301 https://$host; } return 404;",
         "location / { return 404; }",
@@ -30,6 +31,10 @@ async fn a_wildcard_whose_requests_all_end_gives_no_name() {
 async fn a_wildcard_that_may_serve_a_request_gives_its_name() {
     for body in [
         "root /www;",
+        "ssl_certificate a.pem; root /www;",
+        "ssl_certificate a.pem; try_files $uri @app; location @app { proxy_pass http://app; }",
+        "ssl_certificate a.pem; location / { proxy_pass http://app; }",
+        "ssl_certificate a.pem; include unread.inc;",
         "location / { proxy_pass http://app; }",
         "location / { return 404; } location /app/ { proxy_pass http://app; }",
         "location / { return 404; location /app/ { proxy_pass http://app; } }",
@@ -67,6 +72,13 @@ async fn an_include_in_a_location_is_opened_only_if_it_decides_about_a_wildcard(
         reader.scan(std::iter::empty()).await.unwrap();
         assert_eq!(!fixture.problems().is_empty(), is_opened, "{text}");
     }
+}
+
+#[tokio::test]
+async fn a_wildcard_with_a_certificate_serves_the_files_that_it_inherits() {
+    let text = "http { server { server_name *.example.org; ssl_certificate a.pem; } root /www; }";
+    let fixture = ProxyFixture::new(&[("nginx.conf", text)]);
+    assert_eq!(fixture.summary().await, "*");
 }
 
 #[tokio::test]

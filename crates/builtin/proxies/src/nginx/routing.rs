@@ -50,7 +50,7 @@ pub(super) enum Pages {
 }
 
 /// The steps of a server or of a location so far.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Routing {
     fate: Fate,
     access: Access,

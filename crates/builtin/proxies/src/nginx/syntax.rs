@@ -36,6 +36,10 @@ pub(super) enum Statement {
     Listen(Listener),
     /// The directive `ssl on`, with which older files give TLS to all ports of a server.
     SslOn,
+    /// The directive `ssl_certificate`.
+    Certificate,
+    /// A `root` or a `try_files` outside of a location.
+    Files,
     Routing(RoutingStep),
     /// A location whose effect depends on an include. The others are reduced to a step.
     Location(LocationKind, Box<[Self]>),
@@ -134,7 +138,7 @@ impl Statement {
             Self::Server(statements) | Self::Location(_, statements) => {
                 statements.iter().map(Self::memory).sum()
             }
-            Self::Listen(_) | Self::SslOn | Self::Routing(_) => 0,
+            Self::Listen(_) | Self::SslOn | Self::Certificate | Self::Files | Self::Routing(_) => 0,
         };
         size_of::<Self>() + of_content
     }
@@ -195,6 +199,10 @@ impl Parser<'_> {
             [(b"listen", _), (address, _), options @ ..] => {
                 let listener = parse_listen(&text(address), options);
                 block.statements.push(Statement::Listen(listener));
+            }
+            [(b"ssl_certificate", _), _] => block.statements.push(Statement::Certificate),
+            [(b"root" | b"try_files", _), ..] if !matches!(block.context, Context::Location(_)) => {
+                block.statements.push(Statement::Files);
             }
             [(b"ssl", _), (b"on", _)] => block.statements.push(Statement::SslOn),
             _ => block
