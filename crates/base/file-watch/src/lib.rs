@@ -37,7 +37,7 @@ mod write_watch;
 
 pub use blocking::blocking;
 pub use follow::{FileMonitor, FileScanResult, LoadedFile};
-pub use mounts::is_stale_mount;
+pub use mounts::{Mount, is_stale_mount, read_mount_table};
 pub use read::FileVersion;
 pub use retry::MemoryRetry;
 pub use stamp::FileStamp;

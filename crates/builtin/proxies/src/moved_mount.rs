@@ -8,22 +8,13 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, LazyLock};
 
 use portolan_file_watch::problems::STALE_MOUNT;
-use portolan_file_watch::{FileMonitorConfig, FileTaskError, blocking};
+use portolan_file_watch::{FileMonitorConfig, FileTaskError, Mount, blocking, read_mount_table};
 use portolan_problems::{Problem, ProblemReporter};
 
 /// The reporter of the mounts that no longer show what the host has at the paths of a directive.
 #[derive(Debug, Default)]
 pub(crate) struct MovedMountReporter {
     reporter: ProblemReporter,
-}
-
-/// A line of the mount table.
-#[derive(Debug)]
-struct Mount {
-    id: u64,
-    /// The path of the source within its file system, which need not be the path on the host.
-    root: String,
-    point: PathBuf,
 }
 
 /// The mounts of the container at the first scan. They outlive a reload, because only a restart mounts anew.
@@ -39,12 +30,6 @@ static FIRST_MOUNTS: LazyLock<Vec<Mount>> = LazyLock::new(|| {
 
 /// The files that Docker and Podman create in a container.
 const CONTAINER_FILES: [&str; 2] = ["/.dockerenv", "/run/.containerenv"];
-
-/// The maximum number of bytes that are read from the mount table.
-const MAX_MOUNT_TABLE: u64 = 16 << 20;
-
-/// The end of the root of a mount whose source is deleted.
-const DELETED: &str = "//deleted";
 
 impl MovedMountReporter {
     /// Raises a problem for each moved mount that the paths of `target` lead to, and clears all others.
@@ -80,7 +65,7 @@ fn moved_points(
 ) -> Vec<PathBuf> {
     let has_moved = |mount: &Mount| {
         // FUSE and network file systems also mark sources that still work. The file monitor reports a deleted file.
-        if mount.root.ends_with(DELETED) {
+        if mount.has_deleted_source() {
             return is_empty_directory(&mount.point);
         }
         first.iter().any(|earlier| {
@@ -116,29 +101,7 @@ fn is_empty_directory(path: &Path) -> bool {
 }
 
 fn read_mounts() -> Vec<Mount> {
-    let table = portolan_text::file::read("/proc/self/mountinfo", MAX_MOUNT_TABLE);
-    parse_mounts(&String::from_utf8_lossy(&table.unwrap_or_default()))
-}
-
-/// Parses a table in the format of `proc_pid_mountinfo(5)`.
-fn parse_mounts(table: &str) -> Vec<Mount> {
-    let parse = |line: &str| {
-        let mut fields = line.split(' ');
-        Some(Mount {
-            id: fields.next()?.parse().ok()?,
-            root: fields.nth(2)?.to_owned(),
-            point: unescape(fields.next()?).into(),
-        })
-    };
-    table.lines().filter_map(parse).collect()
-}
-
-fn unescape(field: &str) -> String {
-    field
-        .replace(r"\040", " ")
-        .replace(r"\011", "\t")
-        .replace(r"\012", "\n")
-        .replace(r"\134", r"\")
+    Mount::parse_table(&read_mount_table())
 }
 
 fn moved_problem(point: &Path) -> Problem {
@@ -171,8 +134,8 @@ mod tests {
     /// Compares two tables. Only the directories that are called `empty` are empty.
     fn moved(first: &str, current: &str, path: &str) -> Vec<PathBuf> {
         moved_points(
-            &parse_mounts(first),
-            &parse_mounts(current),
+            &Mount::parse_table(first),
+            &Mount::parse_table(current),
             &[path.into()],
             |point| point.ends_with("empty"),
         )
@@ -219,7 +182,7 @@ mod tests {
             "8:1 /pods/1/volumes/kubernetes.io~configmap/c /srv/caddy ro - ext4 /dev/sda1 rw",
         ] {
             let mounts = format!("{}71 70 {mount}\n", table(&[]));
-            assert_eq!(parse_mounts(&mounts).len(), 2);
+            assert_eq!(Mount::parse_table(&mounts).len(), 2);
             assert!(moved(&mounts, &mounts, "/srv/caddy").is_empty(), "{mount}");
         }
     }

@@ -1,6 +1,9 @@
 //! Finds the container in which this process runs.
 
+use std::path::Path;
 use std::sync::{Arc, LazyLock};
+
+use portolan_file_watch::{Mount, read_mount_table};
 
 use crate::facts::proxy::ContainerRole;
 use crate::facts::{ContainerFacts, SHORT_ID_LEN};
@@ -11,18 +14,11 @@ const MOUNTED_FILES: [&str; 3] = ["/run/.containerenv", "/etc/hostname", "/etc/r
 
 const ID_LEN: usize = 64;
 
-/// The maximum number of bytes that are read from the mount table.
-const MAX_MOUNT_TABLE: u64 = 16 << 20;
-
 /// Returns the ID, or the start of the ID, of this process's container or of the one whose network it shares.
 pub(crate) fn detect_id() -> Option<Arc<str>> {
     static ID: LazyLock<Option<Arc<str>>> = LazyLock::new(|| {
-        let table = portolan_text::file::read("/proc/self/mountinfo", MAX_MOUNT_TABLE);
         let host_name = nix::unistd::gethostname().unwrap_or_default();
-        find_id(
-            &String::from_utf8_lossy(&table.unwrap_or_default()),
-            &host_name.to_string_lossy(),
-        )
+        find_id(&read_mount_table(), &host_name.to_string_lossy())
     });
     ID.clone()
 }
@@ -51,15 +47,13 @@ pub(super) fn find<'a>(
 /// Reads the ID from a table in the format of `proc_pid_mountinfo(5)`, or else from the default host name of a
 /// container. One in the host's network has the name of the host.
 fn find_id(mount_table: &str, host_name: &str) -> Option<Arc<str>> {
+    let mounts = Mount::parse_table(mount_table);
     let id_of = |file: &str| {
-        mount_table.lines().rev().find_map(|line| {
-            let mut fields = line.split(' ').skip(3);
-            let source = fields.next()?;
-            if fields.next()? != file {
-                return None;
-            }
-            source.rsplit('/').find(|name| is_hex(name, ID_LEN))
-        })
+        mounts
+            .iter()
+            .rev()
+            .filter(|mount| mount.point == Path::new(file))
+            .find_map(|mount| mount.root.rsplit('/').find(|name| is_hex(name, ID_LEN)))
     };
     let short_id = is_hex(host_name, SHORT_ID_LEN).then_some(host_name);
     let id = MOUNTED_FILES.into_iter().find_map(id_of).or(short_id)?;
