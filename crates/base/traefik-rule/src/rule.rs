@@ -212,7 +212,12 @@ impl RuleParser {
 
     fn add_host(&mut self, text: Cow<'_, str>) {
         let is_deep = text.starts_with("**.");
-        match Name::from_host(&text[usize::from(is_deep)..]) {
+        let host = if is_deep {
+            text.trim_prefix('*')
+        } else {
+            &text
+        };
+        match Name::from_host(host) {
             Ok(name) => {
                 if is_deep {
                     self.rule.deep_wildcards.push(name.clone());

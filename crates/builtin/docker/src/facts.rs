@@ -20,7 +20,7 @@ use crate::facts::details::ContainerDetails;
 use crate::facts::image::ContainerImage;
 use crate::facts::network::ContainerNetworks;
 use crate::facts::ports::{Exposure, PortMapping};
-use crate::facts::proxy::ProxyFacts;
+use crate::facts::proxy::ContainerProgram;
 use crate::naming::pattern::{is_one_off, is_task};
 use crate::words::{CONTAINER, SERVICE};
 
@@ -111,7 +111,7 @@ pub(crate) struct ContainerFacts {
     pub(crate) bindings: Option<Vec<SocketAddr>>,
     pub(crate) exposure: Exposure,
     /// The program and the mounts. The mirror keeps them only for the containers that concern proxies.
-    pub(crate) proxy: Option<Arc<ProxyFacts>>,
+    pub(crate) proxy: Option<Arc<ContainerProgram>>,
     pub(crate) is_paused: bool,
     /// The state of the process. A service runs while one of its tasks does.
     pub(crate) process: ProcessState,

@@ -13,7 +13,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use portolan_sites::{
-    ContainerMount, EngineContainers, EngineRegistration, EngineState, ProxyContainer, ProxyNetwork,
+    ContainerMount, EngineProxies, EngineRegistration, EngineState, ProxyContainer, ProxyNetwork,
 };
 
 use self::network::NetworkKinds;
@@ -22,7 +22,7 @@ use crate::config::DockerConfig;
 use crate::engine::mirror::EngineMirror;
 use crate::engine::requests::networks::NetworkList;
 use crate::facts::ContainerFacts;
-use crate::facts::proxy::ProxyFacts;
+use crate::facts::proxy::ContainerProgram;
 
 /// The writer of one engine's entry in the directory of proxies. It sends no requests itself.
 #[derive(Debug)]
@@ -175,7 +175,7 @@ impl ProxyPublisher {
         if self.search == SearchProgress::Done
             && let Some(containers) = self.describe_all(mirror, &selection, own_id.as_deref())
         {
-            self.publish(EngineState::Listed(EngineContainers {
+            self.publish(EngineState::Listed(EngineProxies {
                 containers,
                 own_mounts: self.own_mounts.clone(),
                 searched_paths: self.paths.clone(),
@@ -216,18 +216,22 @@ impl ProxyPublisher {
     fn describe(
         &mut self,
         facts: &ContainerFacts,
-        proxy: &ProxyFacts,
+        program: &ContainerProgram,
         mirror: &EngineMirror,
     ) -> Option<Arc<ProxyContainer>> {
         let last = self.described.get(&*facts.id);
         let last_network = last.map(|last| &last.network);
-        let recognized = proxy.proxy();
-        let network = match mirror.network_owner(facts) {
-            _ if mirror.awaits_inspection(facts) => None,
-            _ if recognized.is_some_and(|proxy| proxy.is_controller) => Some(ProxyNetwork::Unknown),
-            Some(owner) if mirror.awaits_inspection(owner) => None,
-            Some(owner) => network::describe(owner, last_network, &mut self.kinds),
-            None => Some(last_network.cloned().unwrap_or_default()),
+        let recognized = program.proxy();
+        let network = if mirror.awaits_inspection(facts) {
+            None
+        } else if recognized.is_some_and(|proxy| proxy.is_controller) {
+            Some(ProxyNetwork::Unknown)
+        } else {
+            match mirror.network_owner(facts) {
+                Some(owner) if mirror.awaits_inspection(owner) => None,
+                Some(owner) => network::describe(owner, last_network, &mut self.kinds),
+                None => Some(last_network.cloned().unwrap_or_default()),
+            }
         };
         let Some(network) = network else {
             return last.cloned();
@@ -237,7 +241,7 @@ impl ProxyPublisher {
             name: facts.name.to_string(),
             product: recognized.map(|proxy| proxy.product),
             configuration: recognized.and_then(|proxy| proxy.configuration.clone()),
-            mounts: proxy.mounts.clone(),
+            mounts: program.mounts.clone(),
             network,
         }))
     }

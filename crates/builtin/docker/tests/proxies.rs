@@ -10,7 +10,7 @@ use std::time::Duration;
 use portolan_docker::{DockerConfig, DockerHandle, DockerMetrics, EngineEndpoint, EngineSnapshot};
 use portolan_runtime::Tasks;
 use portolan_sites::{
-    ContainerMount, EngineContainers, EngineState, ProxyContainer, ProxyDirectory, ProxyNetwork,
+    ContainerMount, EngineProxies, EngineState, ProxyContainer, ProxyDirectory, ProxyNetwork,
     ProxyProduct, PublishedPort,
 };
 use portolan_table::{RecordChangeBatch, TableLayerId};
@@ -343,11 +343,11 @@ impl FakeHost {
             .count()
     }
 
-    async fn with_ids(&self, expected: &[&str]) -> EngineContainers {
+    async fn with_ids(&self, expected: &[&str]) -> EngineProxies {
         self.listed(|listed| ids(listed) == expected).await
     }
 
-    async fn listed(&self, is_right: impl Fn(&EngineContainers) -> bool) -> EngineContainers {
+    async fn listed(&self, is_right: impl Fn(&EngineProxies) -> bool) -> EngineProxies {
         self.wait(|state| match state {
             EngineState::Listed(listed) if is_right(&listed) => Some(listed),
             _ => None,
@@ -407,12 +407,12 @@ fn closed() -> ProxyNetwork {
     ProxyNetwork::Bridge(Vec::new())
 }
 
-fn ids(listed: &EngineContainers) -> Vec<&str> {
+fn ids(listed: &EngineProxies) -> Vec<&str> {
     let containers = listed.containers.iter();
     containers.map(|container| &*container.id).collect()
 }
 
-fn networks(listed: &EngineContainers) -> Vec<ProxyNetwork> {
+fn networks(listed: &EngineProxies) -> Vec<ProxyNetwork> {
     let containers = listed.containers.iter();
     containers
         .map(|container| container.network.clone())

@@ -3,11 +3,13 @@
 //! The question is always about one wildcard: what happens to a request for a name that it matches, and that no
 //! matcher lists?
 
-use std::hash::{DefaultHasher, Hash as _, Hasher as _};
-use std::net::{IpAddr, Ipv4Addr};
-use std::sync::Arc;
+mod address;
+mod matcher;
 
-use crate::facts::{Listener, SiteAction};
+pub use self::address::{DefaultPorts, SiteAddress, listeners};
+pub use self::matcher::Matcher;
+use self::matcher::{Coverage, PathCondition};
+use crate::facts::SiteAction;
 
 /// A directive of a site, reduced to its effect on a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,43 +43,7 @@ pub enum DirectiveKind {
     Handler,
 }
 
-/// The conditions of a directive's matcher, all of which a request must meet.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Matcher {
-    /// The wildcards among the arguments of `host`, if it has that condition.
-    host_wildcards: Option<Arc<Vec<String>>>,
-    /// The wildcards among the arguments of `not host`, if it has that condition.
-    excluded_wildcards: Option<Arc<Vec<String>>>,
-    /// Whether it selects hosts by an expression or a header.
-    has_host_expression: bool,
-    /// Whether it matches only the paths at which certificate authorities and clients look for metadata.
-    is_well_known: bool,
-    /// Whether it has another condition, such as a path or a client address.
-    is_conditional: bool,
-    paths: PathCondition,
-    /// A hash of its conditions, which tells it from other matchers with the same effect on unlisted names.
-    fingerprint: u64,
-}
-
-/// The `path` of a matcher, by which Caddy sorts directives.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-enum PathCondition {
-    #[default]
-    None,
-    Specific,
-    /// It is `/*`.
-    Any,
-}
-
-/// The share of the requests for unlisted names that a matcher accepts.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Coverage {
-    None,
-    Some,
-    All,
-}
-
-/// The fate of those requests in a list of directives.
+/// The fate of the requests for unlisted names in a list of directives.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Outcome {
     /// At least some are served.
@@ -132,15 +98,6 @@ const PASSIVE: [&str; 29] = [
     "vars",
 ];
 
-/// The matchers that can select a host, if one of their arguments mentions it.
-const EXPRESSIONS: [&str; 5] = [
-    "expression",
-    "header",
-    "header_regexp",
-    "vars",
-    "vars_regexp",
-];
-
 /// Returns what the directives of a site do with the names that only `wildcard` matches, such as `*.example.org`.
 /// `picks_names` says whether the site uses a `host` matcher.
 pub fn action(directives: &[Directive], wildcard: &str, picks_names: bool) -> SiteAction {
@@ -170,39 +127,6 @@ pub fn serves_only_excluded(directives: &[Directive], wildcard: &str, picks_name
         && walk.run_sorted(directives) == Outcome::Served
 }
 
-/// Returns whether the host of a site's address matches all that `host` does. A star stands for one label.
-pub fn covers(site_host: &str, host: &str) -> bool {
-    let own = site_host.split('.');
-    let other = host.split('.');
-    own.clone().count() == other.clone().count()
-        && own
-            .zip(other)
-            .all(|(own, other)| own == "*" || own.eq_ignore_ascii_case(other))
-}
-
-/// Returns the listeners of a site that has `listener` without `bind`, and these arguments of `bind`.
-pub fn listeners<'b>(
-    binds: impl IntoIterator<Item = &'b str>,
-    listener: Listener,
-) -> Vec<Listener> {
-    let mut listeners: Vec<_> = binds
-        .into_iter()
-        .map(|bind| match bound_address(bind) {
-            // Caddy takes both families at either of the unspecified addresses, unless the network is named.
-            Some(address) if address.is_unspecified() && !bind.starts_with("tcp6/") => listener,
-            Some(address) => Listener {
-                address,
-                ..listener
-            },
-            None => Listener::UNKNOWN,
-        })
-        .collect();
-    if listeners.is_empty() {
-        listeners.push(listener);
-    }
-    listeners
-}
-
 impl DirectiveKind {
     /// Returns the kind of the directive called `name`.
     pub fn of(name: &str) -> Self {
@@ -223,81 +147,6 @@ impl DirectiveKind {
     /// Returns whether the directive stands for further directives. The blocks of the others have options.
     pub fn has_directives(self) -> bool {
         matches!(self, Self::Invoke | Self::Handle | Self::Route)
-    }
-}
-
-impl Matcher {
-    /// Creates the matcher for a directive's first argument, unless that is the name of one, which starts with `@`.
-    pub fn of_argument(argument: &str) -> Self {
-        let mut matcher = Self::default();
-        if argument.starts_with('/') {
-            matcher.add(&["path", argument]);
-        }
-        matcher
-    }
-
-    /// Creates a matcher whose definition is not known.
-    pub fn unknown() -> Self {
-        Self {
-            is_conditional: true,
-            ..Self::default()
-        }
-    }
-
-    /// Adds one condition of a named matcher, such as `["host", "wiki.example.org"]`.
-    pub fn add(&mut self, words: &[&str]) {
-        let mut hasher = DefaultHasher::new();
-        (self.fingerprint, words).hash(&mut hasher);
-        self.fingerprint = hasher.finish();
-        if let ["path", _] = words {
-            self.paths = PathCondition::Specific;
-        }
-        match words {
-            ["host", hosts @ ..] => {
-                Arc::make_mut(self.host_wildcards.get_or_insert_default()).extend(wildcards(hosts));
-            }
-            ["not", "host", hosts @ ..] => {
-                Arc::make_mut(self.excluded_wildcards.get_or_insert_default())
-                    .extend(wildcards(hosts));
-            }
-            ["path", "/*" | "*"] => self.paths = PathCondition::Any,
-            ["path", paths @ ..] if paths.iter().all(|path| path.starts_with("/.well-known/")) => {
-                self.is_well_known = true;
-            }
-            _ if Self::is_host_expression(words) => self.has_host_expression = true,
-            _ => self.is_conditional = true,
-        }
-    }
-
-    /// Returns whether a condition selects hosts in a way that cannot be listed.
-    pub fn is_host_expression(words: &[&str]) -> bool {
-        match words {
-            // A single quoted word is short for `expression`.
-            [expression] => mentions_host(expression),
-            [name, arguments @ ..] => {
-                EXPRESSIONS.contains(name) && arguments.iter().any(|word| mentions_host(word))
-            }
-            [] => false,
-        }
-    }
-
-    fn coverage(&self, wildcard: &str) -> Coverage {
-        let has_wildcard = |listed: &Vec<String>| {
-            listed
-                .iter()
-                .any(|listed| listed == "*" || listed.eq_ignore_ascii_case(wildcard))
-        };
-        let is_selected = self.host_wildcards.as_deref().is_none_or(has_wildcard);
-        if !is_selected
-            || self.excluded_wildcards.as_deref().is_some_and(has_wildcard)
-            || self.is_well_known
-        {
-            Coverage::None
-        } else if self.is_conditional || self.has_host_expression {
-            Coverage::Some
-        } else {
-            Coverage::All
-        }
     }
 }
 
@@ -383,30 +232,4 @@ impl Walk<'_> {
             }
         }
     }
-}
-
-/// Parses an argument of `bind`, unless it is a Unix socket, a host name or the network of a plugin.
-fn bound_address(bind: &str) -> Option<IpAddr> {
-    let host = match bind.split_once('/') {
-        Some(("tcp" | "tcp4" | "tcp6", host)) => host,
-        _ => bind,
-    };
-    match host {
-        "localhost" => Some(Ipv4Addr::LOCALHOST.into()),
-        _ => host.trim_matches(['[', ']']).parse().ok(),
-    }
-}
-
-fn wildcards(hosts: &[&str]) -> impl Iterator<Item = String> {
-    hosts
-        .iter()
-        .filter(|host| host.contains('*'))
-        .map(|host| (*host).to_owned())
-}
-
-fn mentions_host(word: &str) -> bool {
-    word.eq_ignore_ascii_case("host")
-        || ["host(", "host}", "{labels."]
-            .iter()
-            .any(|mention| word.contains(mention))
 }

@@ -29,12 +29,12 @@ pub enum EngineState {
     #[default]
     Unknown,
     /// The containers are known and current.
-    Listed(EngineContainers),
+    Listed(EngineProxies),
 }
 
 /// The running containers that concern the sites of proxies.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct EngineContainers {
+pub struct EngineProxies {
     /// The recognized proxies, and the other containers with a mount whose source is at or below a path that is
     /// read. This server's own container is not among them.
     pub containers: Vec<Arc<ProxyContainer>>,
@@ -170,7 +170,7 @@ impl DirectoryChanges {
     }
 }
 
-impl EngineContainers {
+impl EngineProxies {
     /// Adds the containers of another engine. Two server blocks may watch the same one.
     fn add(&mut self, more: &Self) {
         let known: BTreeSet<_> = self.containers.iter().map(|known| &known.id).collect();

@@ -6,6 +6,8 @@ use portolan_corefile::host_ip::HostAddresses;
 use portolan_proto::Name;
 use serde::{Deserialize, Serialize};
 
+use crate::HTTP_PORT;
+
 /// The facts that a reader has found about one name of a proxy.
 #[derive(Clone, Copy, Debug)]
 pub struct SiteFacts<'a> {
@@ -18,8 +20,7 @@ pub struct SiteFacts<'a> {
 }
 
 /// The treatment of the requests that only a site's wildcard matches.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum SiteAction {
     /// The proxy passes them on or serves files, or the reader cannot tell.
     #[default]
@@ -29,7 +30,7 @@ pub enum SiteAction {
 }
 
 /// A socket at which a proxy accepts the requests for a site, as the proxy's configuration has it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Listener {
     /// The address. `0.0.0.0` stands for all addresses, and `::` for only those of IPv6.
     pub address: IpAddr,
@@ -106,6 +107,16 @@ impl Listener {
 }
 
 impl ProxyNetwork {
+    /// Returns whether port 80 of the host leads to another port of the container.
+    pub fn moves_http_port(&self) -> bool {
+        let Self::Bridge(published) = self else {
+            return false;
+        };
+        published
+            .iter()
+            .any(|port| port.host.port() == HTTP_PORT && port.container != HTTP_PORT)
+    }
+
     /// Returns the port at which the LAN reaches a port of the proxy, which is the same unless it is published.
     pub fn outer_port(&self, port: u16) -> u16 {
         let Self::Bridge(published) = self else {

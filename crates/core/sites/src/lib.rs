@@ -15,13 +15,14 @@ pub mod caddy;
 mod container;
 mod directory;
 mod facts;
+pub mod paths;
 mod reason;
 mod rules;
 mod sockets;
 
 pub use self::container::{ContainerMount, Proxy, ProxyContainer, ProxyProduct};
 pub use self::directory::{
-    DirectoryChanges, EngineContainers, EngineRegistration, EngineState, PathRegistration,
+    DirectoryChanges, EngineProxies, EngineRegistration, EngineState, PathRegistration,
     ProxyDirectory, ProxyVariables, VariableSource,
 };
 pub use self::facts::{
@@ -30,3 +31,9 @@ pub use self::facts::{
 pub use self::reason::LeftOutReason;
 pub use self::rules::decide;
 pub use self::sockets::BoundSockets;
+
+/// The port at which browsers expect plain HTTP.
+pub const HTTP_PORT: u16 = 80;
+
+/// The port at which browsers expect HTTPS.
+pub const HTTPS_PORT: u16 = 443;

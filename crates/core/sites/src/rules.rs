@@ -6,9 +6,7 @@ use portolan_namespace::is_in_public_domain;
 
 use crate::facts::{Listener, ProxyHost, ProxyNetwork, PublishedPort, SiteAction, SiteFacts};
 use crate::reason::LeftOutReason;
-
-const HTTP_PORT: u16 = 80;
-const HTTPS_PORT: u16 = 443;
+use crate::{HTTP_PORT, HTTPS_PORT};
 
 /// Returns the addresses of one name, given all the sites of a proxy that have it. There are none while the host
 /// has none.
@@ -160,6 +158,7 @@ fn bound_addresses(entrances: &[Listener], host: &ProxyHost<'_>) -> Option<Vec<I
 /// IPv6, and then come from a global address, which the proxy's list of allowed networks lacks.
 fn without_unwanted_ipv6(mut addresses: Vec<IpAddr>, host: &ProxyHost<'_>) -> Vec<IpAddr> {
     let policy = host.policy;
+    // Names that point to the public address are meant for clients outside the LAN.
     if policy.wants_ipv6 || policy.is_public || !addresses.iter().any(IpAddr::is_ipv4) {
         return addresses;
     }

@@ -11,7 +11,7 @@ use crate::facts::details::ContainerDetails;
 use crate::facts::image::ContainerImage;
 use crate::facts::network::{ContainerNetworks, network_host};
 use crate::facts::ports::{self, Exposure, PublishedPorts};
-use crate::facts::proxy::ProxyFacts;
+use crate::facts::proxy::ContainerProgram;
 use crate::facts::variables::NginxProxyVariables;
 use crate::facts::{
     ContainerFacts, HealthStatus, ProcessState, bounded_labels, strip_leading_slash,
@@ -35,7 +35,7 @@ pub(crate) fn convert(id: &str, container: ContainerInspectResponse) -> Containe
     };
     let state = container.state.unwrap_or_default();
     let config = container.config.unwrap_or_default();
-    let proxy = ProxyFacts::from_inspection(
+    let proxy = ContainerProgram::from_inspection(
         &config,
         container.mounts.as_deref().unwrap_or_default(),
         host_config.mounts.as_deref().unwrap_or_default(),

@@ -7,7 +7,7 @@ use bollard::models::{ContainerSummary, ContainerSummaryStateEnum};
 use crate::facts::image::ContainerImage;
 use crate::facts::network::{ContainerNetworks, network_host};
 use crate::facts::ports::{self, PublishedPorts};
-use crate::facts::proxy::ProxyFacts;
+use crate::facts::proxy::ContainerProgram;
 use crate::facts::{
     ContainerFacts, HealthStatus, ProcessState, bounded_labels, strip_leading_slash,
 };
@@ -22,7 +22,7 @@ pub(crate) fn convert(summaries: Vec<ContainerSummary>) -> Vec<ContainerFacts> {
 }
 
 fn convert_entry(summary: ContainerSummary) -> Option<ContainerFacts> {
-    let proxy = ProxyFacts::from_list(&summary);
+    let proxy = ContainerProgram::from_list(&summary);
     let id = summary.id.filter(|id| !id.is_empty())?;
     let names = summary.names.unwrap_or_default();
     // A container that others link to has more than one name; its own is

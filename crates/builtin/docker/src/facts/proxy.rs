@@ -19,7 +19,7 @@ use crate::facts::Labels;
 
 /// The program and the mounts of a container, which never change.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct ProxyFacts {
+pub(crate) struct ContainerProgram {
     pub(crate) role: ContainerRole,
     /// Sorted, because engines report them in a random order.
     pub(crate) mounts: Vec<ContainerMount>,
@@ -52,7 +52,7 @@ pub(crate) struct RecognizedProxy {
 /// The memory that the mounts of one container may take, which is enough for about 150.
 const MAX_MOUNT_BYTES: usize = 24 << 10;
 
-impl ProxyFacts {
+impl ContainerProgram {
     /// Reads an entry of the container list. Returns `None` if it has nothing of interest.
     pub(crate) fn from_list(summary: &ContainerSummary) -> Option<Arc<Self>> {
         let no_labels = Labels::new();

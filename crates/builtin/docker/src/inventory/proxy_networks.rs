@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use portolan_sites::{EngineContainers, EngineState, ProxyNetwork, ProxyProduct};
+use portolan_sites::{EngineProxies, EngineState, ProxyNetwork, ProxyProduct};
 
 use super::ContainerInventory;
 use super::actions::ContainerInventoryActions;
@@ -123,7 +123,7 @@ impl ContainerInventory {
         }
     }
 
-    /// Returns whether there was a wait.
+    /// Ends the wait for the first description of the proxies, and returns whether there was one.
     fn end_wait_for_proxies(&mut self) -> bool {
         self.proxy_deadlines.first_list = None;
         std::mem::take(&mut self.host.awaits_proxies)
@@ -141,7 +141,7 @@ impl ContainerInventory {
 
 /// Returns the network of the running containers of `proxy`, which is unknown if they differ. Returns `None` if
 /// the engine describes none, as while the container is replaced.
-fn common_network(listed: &EngineContainers, proxy: ProxyProduct) -> Option<ProxyNetwork> {
+fn common_network(listed: &EngineProxies, proxy: ProxyProduct) -> Option<ProxyNetwork> {
     let mut networks = listed
         .containers
         .iter()

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use portolan_sites::ContainerMount;
 
 use crate::facts::ContainerFacts;
-use crate::facts::proxy::{ContainerRole, ProxyFacts};
+use crate::facts::proxy::{ContainerProgram, ContainerRole};
 
 /// The maximum number of selected containers of one engine. With more, its proxies count as unknown.
 pub(crate) const MAX_SELECTED: usize = 1_000;
@@ -59,13 +59,14 @@ impl ProxySelection {
     }
 
     /// Returns whether readers learn of a container.
-    pub(super) fn lists(&self, facts: &ProxyFacts) -> bool {
+    pub(super) fn lists(&self, facts: &ContainerProgram) -> bool {
         match &facts.role {
             ContainerRole::Portolan => false,
             ContainerRole::Proxy(proxy) if !proxy.is_doubtful => true,
             ContainerRole::Proxy(_) | ContainerRole::Other => facts.mounts.iter().any(|mount| {
-                let mut paths = self.host_paths.iter();
-                paths.any(|path| mount.source.starts_with(path))
+                self.host_paths
+                    .iter()
+                    .any(|path| mount.source.starts_with(path))
             }),
         }
     }

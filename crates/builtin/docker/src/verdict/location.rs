@@ -24,7 +24,7 @@ use crate::naming::records::ContainerRecords;
 pub(crate) struct HostState {
     /// The addresses that names point to by default.
     pub(crate) addresses: Vec<IpAddr>,
-    /// The addresses that they would point to if none were configured.
+    /// The detected addresses of this host, whether or not names point to them.
     pub(crate) detected: Vec<IpAddr>,
     pub(crate) second: Vec<IpAddr>,
     /// The names that point to a second address, by container.

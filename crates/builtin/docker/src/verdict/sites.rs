@@ -5,7 +5,8 @@ use std::net::IpAddr;
 
 use portolan_proto::Name;
 use portolan_sites::{
-    AddressPolicy, LeftOutReason, Listener, ProxyHost, ProxyNetwork, ProxyProduct, SiteFacts,
+    AddressPolicy, HTTP_PORT, LeftOutReason, Listener, ProxyHost, ProxyNetwork, ProxyProduct,
+    SiteFacts,
 };
 
 use super::location::Location;
@@ -31,8 +32,6 @@ pub(crate) struct SiteDecisions {
     /// Whether all sites wait for the first description of their proxy.
     awaits_proxy: bool,
 }
-
-const HTTP_PORT: u16 = 80;
 
 impl Verdict {
     /// Decides about the container's sites, and takes those that get no name out of its records.
@@ -123,7 +122,7 @@ impl SiteDecisions {
                 .host
                 .proxies
                 .get(&proxy)
-                .filter(|network| applies(network, kind, config))
+                .filter(|network| affects_sites(network, kind, config))
                 .unwrap_or(&ProxyNetwork::Unknown)
         };
 
@@ -156,7 +155,7 @@ impl SiteDecisions {
 }
 
 /// Returns whether the network of a proxy on this host has a say in the sites of a container or service.
-fn applies(network: &ProxyNetwork, kind: WorkloadKind, config: &DockerConfig) -> bool {
+fn affects_sites(network: &ProxyNetwork, kind: WorkloadKind, config: &DockerConfig) -> bool {
     // The proxy of a service may run on any node.
     if kind == WorkloadKind::Service || !config.is_on_this_host() {
         return false;
@@ -187,17 +186,11 @@ fn decide_at_proxy(
 /// Returns the listeners of a site, unless Caddy's option `http_port` may have moved one. That option is not in the
 /// container's labels, and shows only in a port other than 80 that is published as 80.
 fn known_listeners<'s>(site: &'s LabelSite, network: &ProxyNetwork) -> &'s [Listener] {
-    let ProxyNetwork::Bridge(published) = network else {
-        return &site.listeners;
-    };
-    let has_other_http_port = published
-        .iter()
-        .any(|port| port.host.port() == HTTP_PORT && port.container != HTTP_PORT);
     let uses_http_port = site
         .listeners
         .iter()
         .any(|listener| listener.port == Some(HTTP_PORT));
-    if has_other_http_port && uses_http_port {
+    if network.moves_http_port() && uses_http_port {
         &[]
     } else {
         &site.listeners

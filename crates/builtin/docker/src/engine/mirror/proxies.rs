@@ -8,7 +8,7 @@ use std::sync::Arc;
 use super::EngineMirror;
 use super::container::MirroredContainer;
 use crate::facts::ports::Exposure;
-use crate::facts::proxy::ProxyFacts;
+use crate::facts::proxy::ContainerProgram;
 use crate::facts::{ContainerFacts, ContainerId, WorkloadKind, set_membership};
 use crate::proxies::selection::{MAX_SELECTED, ProxySelection};
 
@@ -54,7 +54,9 @@ impl MirroredProxies {
 
 impl EngineMirror {
     /// Iterates over the running containers that are or were selected.
-    pub(crate) fn selected(&self) -> impl Iterator<Item = (&ContainerFacts, &ProxyFacts)> + Clone {
+    pub(crate) fn selected(
+        &self,
+    ) -> impl Iterator<Item = (&ContainerFacts, &ContainerProgram)> + Clone {
         self.proxies.ids.iter().filter_map(|id| {
             let facts = self.get(id)?;
             Some((&**facts, facts.proxy.as_deref()?))

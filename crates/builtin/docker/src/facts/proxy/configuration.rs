@@ -1,8 +1,9 @@
 //! Finds the file or directory that a proxy reads first.
 
-use std::path::{Component, Path, PathBuf};
+use std::path::{Path, PathBuf};
 
 use portolan_sites::ProxyProduct;
+use portolan_sites::paths::normalize;
 
 use super::command::option;
 use super::recognition::ContainerSigns;
@@ -79,17 +80,4 @@ fn of_nginx(signs: &ContainerSigns<'_>) -> PathBuf {
     let prefix = option(arguments, &["-p"]).unwrap_or(prefix);
     let file = option(arguments, &["-c"]).unwrap_or(file);
     Path::new(prefix).join(file)
-}
-
-/// Returns a path from the root, without `.` and `..`.
-fn normalize(path: &Path) -> PathBuf {
-    let mut normal = PathBuf::from("/");
-    for component in path.components() {
-        match component {
-            Component::Normal(name) => normal.push(name),
-            Component::ParentDir => drop(normal.pop()),
-            Component::Prefix(_) | Component::RootDir | Component::CurDir => {}
-        }
-    }
-    normal
 }

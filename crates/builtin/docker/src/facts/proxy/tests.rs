@@ -10,7 +10,7 @@ use crate::facts::variables::remove_others;
 const TITLE: &str = "org.opencontainers.image.title";
 const MAINTAINER: &str = "NGINX Docker Maintainers <docker-maint@nginx.com>";
 
-fn inspect(container: &Value) -> Arc<ProxyFacts> {
+fn inspect(container: &Value) -> Arc<ContainerProgram> {
     let response = remove_others(container.to_string().as_bytes()).unwrap();
     let response = lenient::object(str::from_utf8(&response).unwrap()).unwrap();
     inspection::convert("c1", response).proxy.unwrap()

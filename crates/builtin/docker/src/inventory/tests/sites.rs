@@ -2,7 +2,7 @@
 
 use portolan_proto::Rdata;
 use portolan_sites::{
-    EngineContainers, EngineState, LeftOutReason, ProxyContainer, ProxyNetwork, ProxyProduct,
+    EngineProxies, EngineState, LeftOutReason, ProxyContainer, ProxyNetwork, ProxyProduct,
     PublishedPort,
 };
 use portolan_table::{DesiredRecord, DesiredRecordStore};
@@ -38,7 +38,8 @@ fn a_wildcard_of_caddy_is_served_only_if_it_serves_unlisted_names() {
         (&[][..], false),
         (&[("caddy.tls.dns", "cloudflare {env.TOKEN}")], false),
         (&[("caddy.abort", "")], false),
-        (&[("caddy.redir", "/login")], false),
+        (&[("caddy.redir", "* /login")], false),
+        (&[picks, ("caddy.some_plugin", "")], true),
         (&[("caddy.reverse_proxy", proxy)], true),
         (&[("caddy.1_reverse_proxy_2", "/api/* app:80")], true),
         (&[("caddy.reverse_proxy.to", "app:80")], true),
@@ -594,9 +595,9 @@ impl Home {
                 })
             })
             .collect();
-        let state = EngineState::Listed(EngineContainers {
+        let state = EngineState::Listed(EngineProxies {
             containers,
-            ..EngineContainers::default()
+            ..EngineProxies::default()
         });
         self.run(|inventory, now| inventory.handle_proxies(&state, now))
     }

@@ -22,7 +22,7 @@ pub(crate) fn rules(labels: &Labels) -> Vec<(&str, &str)> {
     rules
 }
 
-/// Returns the keys, in lowercase, that the rules of the routers have which pass no request on.
+/// Returns the lowercase keys of the rules whose router has the service `noop@internal`.
 pub(super) fn rules_without_service(labels: &Labels) -> BTreeSet<String> {
     labels
         .iter()

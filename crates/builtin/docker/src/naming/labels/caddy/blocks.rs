@@ -14,7 +14,7 @@ use crate::naming::labels::problems::MAX_LABEL_TEXT;
 pub(super) struct Block<'a> {
     /// The last part of its key. That of a site lacks the prefix.
     pub(super) key_part: &'a str,
-    /// The same without numbers.
+    /// The last part of its key, without numbers.
     pub(super) name: &'a str,
     /// The value of its label, which need not exist.
     pub(super) text: Cow<'a, str>,

@@ -77,16 +77,7 @@ impl<'b> DirectiveReader<'b> {
             .partition(|line| line.name.starts_with('@'));
 
         let outer_count = self.matchers.len();
-        for matcher in matchers {
-            for words in self.conditions(matcher)? {
-                match &words[..] {
-                    ["host", ..] => self.site.picks_names = true,
-                    ["not", "host", hosts @ ..] => self.site.excluded_hosts.extend(hosts),
-                    _ => {}
-                }
-            }
-            self.matchers.push(matcher);
-        }
+        self.matchers.extend(matchers);
         let directives = lines
             .into_iter()
             .map(|line| self.read_directive(line, depth))
@@ -150,12 +141,7 @@ impl<'b> DirectiveReader<'b> {
     }
 
     fn matcher_of(&mut self, line: &Block<'_>) -> Result<Matcher, TooLarge> {
-        let mut arguments = line.arguments();
-        let first = arguments.next().unwrap_or_default();
-        // The only argument of `redir` is its destination.
-        if line.name == "redir" && arguments.next().is_none() {
-            return Ok(Matcher::default());
-        }
+        let first = line.arguments().next().unwrap_or_default();
         if !first.starts_with('@') {
             return Ok(Matcher::of_argument(first));
         }
@@ -165,6 +151,11 @@ impl<'b> DirectiveReader<'b> {
         };
         let mut matcher = Matcher::default();
         for words in self.conditions(definition)? {
+            match &words[..] {
+                ["host", ..] => self.site.picks_names = true,
+                ["not", "host", hosts @ ..] => self.site.excluded_hosts.extend(hosts),
+                _ => {}
+            }
             matcher.add(&words);
         }
         Ok(matcher)

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use portolan_proto::Name;
+use portolan_sites::caddy::{DefaultPorts, SiteAddress};
 use portolan_sites::{Listener, ProxyProduct, SiteAction, caddy};
 
 use super::blocks::Block;
@@ -15,9 +16,6 @@ const PROXY: ProxyProduct = ProxyProduct::CaddyDockerProxy;
 
 /// The number of a site's wildcards among which an idle one is searched for.
 const MAX_SEARCHED_WILDCARDS: usize = 16;
-
-const HTTP_PORT: u16 = 80;
-const HTTPS_PORT: u16 = 443;
 
 /// Adds the sites of the labels that begin with `prefix`.
 pub(in crate::naming::labels) fn read_sites(
@@ -88,15 +86,12 @@ fn spared_by(block: &Block<'_>, site: Option<&SiteDirectives<'_>>) -> Vec<String
         .filter(|host| host.starts_with("*."))
         .take(MAX_SEARCHED_WILDCARDS)
         .filter(|host| caddy::serves_only_excluded(&site.directives, host, site.picks_names))
+        .map(SiteAddress::parse)
         .collect();
     site.excluded_hosts
         .iter()
         .filter_map(|word| host(word))
-        .filter(|host| {
-            wildcards
-                .iter()
-                .any(|wildcard| caddy::covers(wildcard, host))
-        })
+        .filter(|host| wildcards.iter().any(|wildcard| wildcard.covers(host)))
         .map(str::to_owned)
         .collect()
 }
@@ -109,6 +104,7 @@ fn add_site(
     picked: &[String],
     sites: &mut SiteCollector<'_>,
 ) {
+    let addresses: Vec<_> = block.arguments().map(SiteAddress::parse).collect();
     let mut all_listeners = BTreeSet::new();
     let mut actions = BTreeMap::new();
     let mut add = |host: &str, listeners: &[Listener]| {
@@ -118,7 +114,7 @@ fn add_site(
         if sites.wants(&name) {
             let action = actions
                 .entry(name.clone())
-                .or_insert_with(|| action(site, &name, host));
+                .or_insert_with(|| action(site, &addresses, host));
             sites.add(name, PROXY, *action, listeners);
         }
     };
@@ -141,11 +137,16 @@ fn add_site(
     }
 }
 
-fn action(site: Option<&SiteDirectives<'_>>, name: &Name, host: &str) -> SiteAction {
-    match site {
-        Some(site) if name.is_wildcard() => caddy::action(&site.directives, host, site.picks_names),
-        _ => SiteAction::Serves,
+fn action(site: Option<&SiteDirectives<'_>>, addresses: &[SiteAddress], host: &str) -> SiteAction {
+    let site = match site {
+        Some(site) if host.starts_with("*.") => site,
+        _ => return SiteAction::Serves,
+    };
+    // A matcher sees only the requests that the addresses of its site have let in.
+    if !addresses.is_empty() && !addresses.iter().any(|address| address.covers(host)) {
+        return SiteAction::Rejects;
     }
+    caddy::action(&site.directives, host, site.picks_names)
 }
 
 /// Returns the sockets of one address of a site, or `None` if they are unknown.
@@ -153,21 +154,6 @@ fn listeners(address: &str, site: &SiteDirectives<'_>) -> Option<Vec<Listener>> 
     if address.contains(['{', '}']) || site.binds.len() > MAX_LISTENERS {
         return None;
     }
-    let (scheme, rest) = address.split_once("://").unwrap_or(("", address));
-    let authority = rest
-        .split_once('/')
-        .map_or(rest, |(authority, _)| authority);
-    let (host, port) = match authority.rsplit_once(':') {
-        Some((host, port)) => (host, Some(port.parse().ok()?)),
-        None => (authority, None),
-    };
-    let is_https = match (scheme.to_ascii_lowercase().as_str(), port) {
-        ("http", _) | ("", Some(HTTP_PORT)) => false,
-        ("https", _) | (_, Some(HTTPS_PORT)) => true,
-        // Caddy gets a certificate by itself only for a host.
-        _ => !host.is_empty() || site.has_tls,
-    };
-    let usual_port = if is_https { HTTPS_PORT } else { HTTP_PORT };
-    let listener = Listener::at_port(port.unwrap_or(usual_port), is_https);
+    let listener = SiteAddress::parse(address).listener(DefaultPorts::default(), site.has_tls);
     Some(caddy::listeners(site.binds.iter().copied(), listener))
 }
