@@ -192,7 +192,10 @@ impl ProxyTracker {
                 self.facts.network = host_network(listed);
             }
             // The container is stopped, or is being replaced.
-            _ => return self.set_running(None),
+            _ => {
+                self.set_running(None);
+                return;
+            }
         }
         self.confirmed_at = Some(now);
     }

@@ -7,12 +7,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
 use std::fs::{self, Metadata};
 use std::io;
-use std::path::{Component, Path, PathBuf};
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use glob::{MatchOptions, Pattern};
 use portolan_file_watch::FileStamp;
 use portolan_file_watch::paths::{ListedFile, PathListing, is_absent, is_pattern};
+use portolan_sites::paths::normalize;
 
 use crate::MAX_FILES;
 use crate::mounts::MountMap;
@@ -378,17 +379,4 @@ impl<'a> IncludeLister<'a> {
 
 fn has_wildcard(text: &OsStr) -> bool {
     text.to_str().is_some_and(is_pattern)
-}
-
-/// Removes `.` and `..` from an absolute path, without regard to links.
-fn normalize(path: &Path) -> PathBuf {
-    let mut normal = PathBuf::new();
-    for component in path.components() {
-        if component == Component::ParentDir {
-            normal.pop();
-        } else {
-            normal.push(component);
-        }
-    }
-    normal
 }

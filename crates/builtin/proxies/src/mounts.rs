@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use glob::Pattern;
 use portolan_sites::ContainerMount;
+use portolan_sites::paths::on_host;
 use serde::{Deserialize, Serialize};
 
 use crate::includes::MATCH_OPTIONS;
@@ -23,7 +24,7 @@ impl MountMap {
 
     /// Returns the proxy's path for a path of this server, if the proxy sees it.
     pub(crate) fn proxy_path(&self, path: &Path) -> Option<PathBuf> {
-        ContainerMount::container_path(&self.proxy, &host_path(&self.own, path))
+        ContainerMount::container_path(&self.proxy, &on_host(&self.own, path))
     }
 
     /// Returns this server's patterns for a pattern of the proxy. There are several if the proxy mounts single files
@@ -52,9 +53,4 @@ impl MountMap {
     fn local_of_host(&self, path: PathBuf) -> PathBuf {
         ContainerMount::container_path(&self.own, &path).unwrap_or(path)
     }
-}
-
-/// Returns the path on the host for a path of this server, whose container has the mounts `own`.
-pub(crate) fn host_path(own: &[ContainerMount], path: &Path) -> PathBuf {
-    ContainerMount::host_path(own, path).unwrap_or_else(|| path.to_owned())
 }

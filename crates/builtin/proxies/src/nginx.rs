@@ -4,16 +4,15 @@ mod lexer;
 mod listen;
 mod locations;
 mod routing;
+mod server;
 mod syntax;
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::HashSet;
 use std::path::Path;
 use std::sync::Arc;
 
-use portolan_sites::{Listener, SiteAction};
-use portolan_table::{SitePort, WildcardDepth};
-
-use self::routing::{LocationKind, Routing, RoutingStep};
+use self::routing::RoutingStep;
+use self::server::ServerBlock;
 pub(crate) use self::syntax::NginxFile;
 use self::syntax::Statement;
 use crate::MAX_DEPTH;
@@ -22,7 +21,7 @@ use crate::expansion::{ExpansionBudget, FILE_COST};
 use crate::findings::{Findings, OmissionCause};
 use crate::includes::IncludeFault;
 use crate::layout::{Layout, MAIN_FILE, SITE_DIRECTORIES, TEMPLATES};
-use crate::site::{HTTP, Place, SiteService, link_order};
+use crate::site::Place;
 use crate::tree::{ConfigFile, ConfigRoot, ConfigTree};
 
 /// A walk through the files of one configuration, in the order in which nginx reads them.
@@ -39,30 +38,11 @@ struct NginxWalk<'w, 't> {
     budget: ExpansionBudget,
 }
 
-/// The settings of one `server` block, including those from its includes.
-#[derive(Default)]
-struct ServerBlock<'t> {
-    names: Vec<(&'t str, Place)>,
-    listeners: BTreeSet<Listener>,
-    has_ssl_on: bool,
-    has_certificate: bool,
-    /// Whether it has files of its own to serve, or inherits some.
-    has_files: bool,
-    routing: Routing,
-    /// Its locations whose effect depends on an include.
-    locations: Vec<(LocationKind, &'t [Statement])>,
-    /// Its includes that lead out of the configured paths.
-    outside_includes: Vec<Place>,
-}
-
 /// The limit on the time of a walk, in files and statements.
 const MAX_COST: usize = 2_000_000;
 
 /// The memory that a server block takes for a name, a location or an include, in a vector that doubles.
 const ENTRY_BYTES: usize = 2 * size_of::<(&str, Place)>();
-
-/// The maximum number of listeners that are kept for a server block. Any further ones count as unknown.
-const MAX_LISTENERS: usize = 64;
 
 /// The starts of the paths that certbot and NPMplus include into each site. They have no names, so it is no
 /// fault that they are outside of the configured paths.
@@ -282,56 +262,6 @@ impl<'t> NginxWalk<'_, 't> {
                 }
                 Err(cause) => self.findings.omit(cause, place),
             }
-        }
-    }
-}
-
-impl ServerBlock<'_> {
-    fn add_listener(&mut self, listener: Listener) {
-        if self.listeners.len() < MAX_LISTENERS {
-            self.listeners.insert(listener);
-        } else {
-            self.listeners.insert(Listener::UNKNOWN);
-        }
-    }
-
-    fn service(&self) -> SiteService {
-        let mut listeners: Vec<_> = self.listeners.iter().copied().collect();
-        if listeners.is_empty() {
-            listeners.push(Listener::at_port(HTTP.number, false));
-        }
-        for listener in &mut listeners {
-            listener.is_https |= self.has_ssl_on;
-        }
-        let port = listeners
-            .iter()
-            .filter_map(|listener| {
-                Some(SitePort {
-                    number: listener.port?,
-                    is_https: listener.is_https,
-                })
-            })
-            .min_by_key(|port| link_order(Some(*port)));
-        // An include that cannot be read may have a location, or the only `listen` with TLS.
-        let mut routing = self.routing;
-        if !self.outside_includes.is_empty() {
-            routing.add_unread_part();
-            if !listeners.iter().any(|listener| listener.is_https) {
-                listeners.push(Listener::UNKNOWN);
-            }
-        }
-        // Such a block shows at most the welcome page that comes with nginx.
-        let has_only_certificate =
-            self.has_certificate && !self.has_files && routing == Routing::default();
-        SiteService {
-            port,
-            listeners: listeners.into(),
-            action: if has_only_certificate || routing.ends_all() {
-                SiteAction::Rejects
-            } else {
-                SiteAction::Serves
-            },
-            wildcard_depth: WildcardDepth::Any,
         }
     }
 }

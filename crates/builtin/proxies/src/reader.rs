@@ -51,6 +51,8 @@ pub(crate) struct ReaderSettings {
     pub(crate) env_files: Vec<String>,
     /// The variables that override those of `env_files`.
     pub(crate) variables: EnvVariables,
+    /// Whether those are the variables of this process, some of which differ at each start.
+    pub(crate) has_process_variables: bool,
     /// The sentence that says how to give the directive a variable.
     pub(crate) variable_remedy: &'static str,
     pub(crate) domains: Vec<Name>,
@@ -113,8 +115,7 @@ const MAX_SCAN_ROUNDS: usize = MAX_DEPTH + 1;
 impl ReaderSettings {
     /// Returns the settings that complete names, each on a line after a line break.
     fn store_variant(&self) -> String {
-        // The variables of `traefik-externals` are those of the process, some of which differ at each start.
-        if self.serves_every_rule {
+        if self.has_process_variables {
             return format!("\n{}", self.monitor.plugin);
         }
         let domains = self.domains.iter().map(|domain| format!("\n{domain}"));
@@ -260,8 +261,11 @@ impl ProxyReader {
 
     /// Returns the way in which the LAN reaches the proxy of a configured path.
     pub(crate) fn network(&self, root: &str) -> &ProxyNetwork {
-        let mut all = self.tree.roots.iter().zip(self.proxies.facts());
-        all.find(|(known, _)| *known.path == *root)
+        self.tree
+            .roots
+            .iter()
+            .zip(self.proxies.facts())
+            .find(|(known, _)| *known.path == *root)
             .map_or(&ProxyNetwork::Unknown, |(_, facts)| &facts.network)
     }
 
@@ -398,8 +402,11 @@ impl ProxyReader {
         let target = self.monitor.target();
         let proxy = self.proxy;
         let detected: Vec<_> = blocking(move || {
-            let paths = target.paths.iter();
-            paths.map(|path| DetectedRoot::of(path, proxy)).collect()
+            target
+                .paths
+                .iter()
+                .map(|path| DetectedRoot::of(path, proxy))
+                .collect()
         })
         .await?;
         self.is_search_due |= self.proxies.follow(&detected);

@@ -28,6 +28,9 @@ pub(crate) struct SiteProblemReporter {
     reporter: ProblemReporter,
 }
 
+/// The kind, the title and the remedy of a problem.
+type Description = (ProblemKind, String, String);
+
 const EARLIER_SITES_STAY: &str = "Any sites that were read from there earlier are still served.";
 
 /// The maximum number of places that one problem lists.
@@ -285,8 +288,8 @@ fn variable_remedy(variable: &str) -> String {
     )
 }
 
-/// Returns the kind, the title and the remedy of the problem at `place`.
-fn describe(cause: &OmissionCause, place: &Place) -> (ProblemKind, String, String) {
+/// Describes the problem at `place`.
+fn describe(cause: &OmissionCause, place: &Place) -> Description {
     const ADD_RECORD: &str = "If a name is missing, add it with 'portolan record set'.";
     const WIDEN_PATH: &str = "If it has sites, change the path in PROXY_FILES or proxy-names to a directory \
  that also contains it.";
@@ -363,30 +366,11 @@ fn describe(cause: &OmissionCause, place: &Place) -> (ProblemKind, String, Strin
             include("it leads into a loop"),
             "Remove the line, or make its pattern narrower.",
         ),
-        OmissionCause::TooComplex => {
-            let title = format!("Reading stops at {place}, because the includes grow too large.");
-            let remedy =
-                format!("Nest fewer than {MAX_DEPTH} includes, and repeat them less often.");
-            return (FILE_TOO_LARGE, title, remedy);
-        }
+        OmissionCause::TooComplex => return too_complex(place),
         OmissionCause::NoMemoryToExpand(limit_mib) => {
-            let title = format!(
-                "There is not enough memory to read on at {place}. The earlier sites stay."
-            );
-            let remedy = format!(
-                "Raise the memory limit of {limit_mib} MiB, or make the files and their includes smaller."
-            );
-            return (FILE_TOO_LARGE, title, remedy);
+            return no_memory_to_expand(place, *limit_mib);
         }
-        OmissionCause::NoMemory(limit_mib) => {
-            let title = format!(
-                "There is not enough memory for all sites. The first without a name is at {place}."
-            );
-            let remedy = format!(
-                "Raise the memory limit of {limit_mib} MiB, or remove sites from the proxy."
-            );
-            return (FILE_TOO_LARGE, title, remedy);
-        }
+        OmissionCause::NoMemory(limit_mib) => return no_memory(place, *limit_mib),
         OmissionCause::TooManyNames => (
             FILE_TOO_LARGE,
             format!("Some names of {place} exceed the limit of {MAX_NAMES} names."),
@@ -394,4 +378,28 @@ fn describe(cause: &OmissionCause, place: &Place) -> (ProblemKind, String, Strin
         ),
     };
     (kind, title, remedy.to_owned())
+}
+
+fn too_complex(place: &Place) -> Description {
+    let title = format!("Reading stops at {place}, because the includes grow too large.");
+    let remedy = format!("Nest fewer than {MAX_DEPTH} includes, and repeat them less often.");
+    (FILE_TOO_LARGE, title, remedy)
+}
+
+fn no_memory_to_expand(place: &Place, limit_mib: u64) -> Description {
+    let title =
+        format!("There is not enough memory to read on at {place}. The earlier sites stay.");
+    let remedy = format!(
+        "Raise the memory limit of {limit_mib} MiB, or make the files and their includes smaller."
+    );
+    (FILE_TOO_LARGE, title, remedy)
+}
+
+fn no_memory(place: &Place, limit_mib: u64) -> Description {
+    let title = format!(
+        "There is not enough memory for all sites. The first without a name is at {place}."
+    );
+    let remedy =
+        format!("Raise the memory limit of {limit_mib} MiB, or remove sites from the proxy.");
+    (FILE_TOO_LARGE, title, remedy)
 }

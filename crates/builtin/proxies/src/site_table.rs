@@ -25,7 +25,8 @@ pub(crate) struct SiteTable {
 /// The layers of a directive, for its exact names and for its two kinds of wildcard.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SiteLayers {
-    /// One of the other two. It has the exact names of all proxies, so that other members join them.
+    /// The layer for exact names, which is one of the other two. It has those of all the directive's proxies, so that
+    /// members merge their addresses.
     pub(crate) exact: TableLayerId,
     pub(crate) any_depth: TableLayerId,
     pub(crate) one_label: TableLayerId,

@@ -206,6 +206,7 @@ impl ProxyNames {
             proxy: self.proxy,
             env_files: path_texts(&self.env_files),
             variables: self.variables.clone(),
+            has_process_variables: false,
             variable_remedy: "Add the variable to PROXY_ENV, with = and the value that the proxy has.",
             domains: self.domains.clone(),
             containers: None,

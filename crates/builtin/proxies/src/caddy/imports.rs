@@ -265,11 +265,7 @@ impl<'w, 't> ImportExpander<'w, 't> {
     }
 
     /// Returns the lines that `word` stands for, if it is `{block}`, or `{blocks.KEY}` for a key with a block.
-    fn block_for<'i>(
-        &mut self,
-        word: &Word<'_>,
-        import: &Import<'i, 't>,
-    ) -> Option<&'i [Line<'t>]> {
+    fn block_for<'i>(&self, word: &Word<'_>, import: &Import<'i, 't>) -> Option<&'i [Line<'t>]> {
         if word.text == "{block}" {
             return Some(import.block);
         }
@@ -278,7 +274,7 @@ impl<'w, 't> ImportExpander<'w, 't> {
     }
 
     /// Returns the line of an import's block that starts with `key`.
-    fn keyed_line<'i>(&mut self, key: &str, import: &Import<'i, 't>) -> Option<&'i Line<'t>> {
+    fn keyed_line<'i>(&self, key: &str, import: &Import<'i, 't>) -> Option<&'i Line<'t>> {
         self.budget.spend(import.block.len(), import.is_repeated);
         import.block.iter().find(|line| line.first_word() == key)
     }

@@ -1,25 +1,15 @@
 //! Reads the global options of a Caddyfile that say where its sites listen.
 
+use portolan_sites::caddy::DefaultPorts;
+
 use super::syntax::{Line, Word};
-use crate::site::{HTTP, HTTPS};
 
 /// The global options that concern listeners.
+#[derive(Default)]
 pub(super) struct GlobalOptions<'t> {
-    /// The ports of the addresses that have none, unless they are in an unknown variable.
-    pub(super) http_port: Option<u16>,
-    pub(super) https_port: Option<u16>,
+    pub(super) ports: DefaultPorts,
     /// The arguments of `default_bind`.
     pub(super) binds: Vec<Word<'t>>,
-}
-
-impl Default for GlobalOptions<'_> {
-    fn default() -> Self {
-        Self {
-            http_port: Some(HTTP.number),
-            https_port: Some(HTTPS.number),
-            binds: Vec::new(),
-        }
-    }
 }
 
 impl<'t> GlobalOptions<'t> {
@@ -28,8 +18,8 @@ impl<'t> GlobalOptions<'t> {
         let mut options = Self::default();
         for line in lines {
             match (line.first_word(), line.words.get(1..).unwrap_or_default()) {
-                ("http_port", [port]) => options.http_port = port.text.parse().ok(),
-                ("https_port", [port]) => options.https_port = port.text.parse().ok(),
+                ("http_port", [port]) => options.ports.http = port.text.parse().ok(),
+                ("https_port", [port]) => options.ports.https = port.text.parse().ok(),
                 ("default_bind", binds) => options.binds.extend_from_slice(binds),
                 _ => {}
             }

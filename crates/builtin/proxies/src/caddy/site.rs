@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use portolan_sites::caddy::{self, Directive, DirectiveKind};
+use portolan_sites::caddy::{self, Directive, DirectiveKind, SiteAddress};
 use portolan_sites::{Listener, SiteAction};
-use portolan_table::WildcardDepth;
+use portolan_table::{SitePort, WildcardDepth};
 
-use super::address::{SiteAddress, add_host, unknown_part, with_variables};
+use super::address::{add_host, unknown_part, with_variables};
 use super::options::GlobalOptions;
 use super::routes::Routes;
 use super::syntax::Word;
@@ -22,7 +22,7 @@ pub(super) struct SiteBlock<'t> {
     pub(super) routes: Routes<'t>,
 }
 
-/// The parts of a Caddyfile that all its sites share.
+/// A reader of site blocks, with the named routes and the options that they share.
 pub(super) struct SiteReader<'r, 't> {
     named_routes: &'r BTreeMap<String, Routes<'t>>,
     options: &'r GlobalOptions<'t>,
@@ -60,7 +60,8 @@ impl<'r, 't> SiteReader<'r, 't> {
         let addresses: Vec<_> = site
             .addresses
             .iter()
-            .map(|word| SiteAddress::parse(&word.text, findings.variables()))
+            .map(|word| with_variables(word.text.trim_end_matches(','), findings.variables()))
+            .map(|text| SiteAddress::parse(&text))
             .collect();
         let binds = self.binds(site, findings);
 
@@ -173,7 +174,7 @@ impl<'r, 't> SiteReader<'r, 't> {
     ) -> SiteService {
         let unbound: BTreeSet<Listener> = addresses
             .iter()
-            .map(|address| address.listener(self.options, site.routes.has_tls))
+            .map(|address| address.listener(self.options.ports, site.routes.has_tls))
             .collect();
         let listeners = if unbound.len() * binds.len().max(1) > MAX_LISTENERS {
             Arc::default()
@@ -183,9 +184,14 @@ impl<'r, 't> SiteReader<'r, 't> {
                 .flat_map(|listener| caddy::listeners(binds.iter().map(String::as_str), listener))
                 .collect()
         };
-        let ports = addresses.iter().map(|address| address.port);
+        let ports = addresses.iter().filter_map(|address| {
+            Some(SitePort {
+                number: address.port?,
+                is_https: address.is_https,
+            })
+        });
         SiteService {
-            port: ports.min_by_key(|port| link_order(*port)).flatten(),
+            port: ports.min_by_key(|port| link_order(Some(*port))),
             listeners,
             action: SiteAction::Serves,
             wildcard_depth: WildcardDepth::One,

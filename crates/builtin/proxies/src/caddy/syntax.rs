@@ -69,9 +69,6 @@ const MAX_WORDS: usize = 400_000;
 /// The maximum number of bytes by which placeholders can lengthen a text. Further ones stay unknown.
 const MAX_GROWTH: usize = 1 << 20;
 
-/// The directives and options whose arguments can be names or the addresses of sites.
-const NAMING_DIRECTIVES: [&str; 4] = ["import", "host", "bind", "default_bind"];
-
 /// The most memory that a word takes in its line, which is when it has the line to itself.
 pub(super) const WORD_BYTES: usize = size_of::<Word<'_>>() + 2 * size_of::<Line<'_>>();
 
@@ -168,7 +165,8 @@ impl Word<'_> {
 impl<'t> Parser<'t> {
     fn read(&mut self, text: &'t str, file: &'t Arc<str>) -> Result<(), SyntaxError> {
         let (length, zeros) = length_before_zeros(text.as_bytes());
-        let result = self.read_tokens(Lexer::new(&text[..length]), file);
+        let (before_zeros, _) = text.split_at(length);
+        let result = self.read_tokens(Lexer::new(before_zeros), file);
         if let Some(zeros) = zeros {
             return Err(zeros);
         }
@@ -282,13 +280,22 @@ fn used_defaults(text: &str, variables: &EnvVariables) -> Vec<UsedDefault> {
     defaults
 }
 
-/// Returns whether a line has the addresses of a site, a matcher, or one of the [`NAMING_DIRECTIVES`].
+/// Returns whether a line has the addresses of a site, a `host` matcher, an import or a bind. Other lines may have
+/// secrets.
 fn may_give_name(line: &str) -> bool {
-    let first = line.split_whitespace().next().unwrap_or_default();
-    let is_directive = first
-        .chars()
-        .all(|character| character.is_ascii_alphanumeric() || character == '_');
-    !first.starts_with('#') && (!is_directive || NAMING_DIRECTIVES.contains(&first))
+    let words: Vec<_> = line.split_whitespace().take(4).collect();
+    let without_matcher_name = match &words[..] {
+        [name, rest @ ..] if name.starts_with('@') => rest,
+        words => words,
+    };
+    match without_matcher_name {
+        ["host" | "import" | "bind" | "default_bind", ..] | ["not", "host", ..] => true,
+        // Directives and the names of headers have none of these characters.
+        [first, ..] if without_matcher_name == words => {
+            !first.starts_with(['#', '"', '`']) && first.contains(['.', ':', ','])
+        }
+        _ => false,
+    }
 }
 
 /// Replaces each placeholder that begins with `start` and ends with `}`, if `value` knows the text in between.

@@ -6,13 +6,12 @@
 use std::path::Path;
 
 use glob::Pattern;
+use portolan_sites::paths::{on_host, overlaps};
 use portolan_sites::{
-    ContainerMount, EngineContainers, Proxy, ProxyContainer, ProxyNetwork, ProxyProduct,
+    ContainerMount, EngineProxies, Proxy, ProxyContainer, ProxyNetwork, ProxyProduct,
 };
 
 use crate::layout::{Evidence, Layout};
-use crate::mounts::host_path;
-use crate::site::HTTP;
 
 /// The degree to which a container is known to be the proxy of a path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,7 +32,7 @@ struct HostFiles<'f> {
 
 /// Returns the container that fits the files at `path` best, if any mounts them.
 pub(super) fn select<'c>(
-    listed: &'c EngineContainers,
+    listed: &'c EngineProxies,
     path: &Path,
     layout: &Layout,
 ) -> Option<(&'c ProxyContainer, Certainty)> {
@@ -43,8 +42,8 @@ pub(super) fn select<'c>(
         path
     };
     let files = HostFiles {
-        top: &host_path(&listed.own_mounts, top),
-        home: &host_path(&listed.own_mounts, &layout.home),
+        top: &on_host(&listed.own_mounts, top),
+        home: &on_host(&listed.own_mounts, &layout.home),
         layout,
     };
     listed
@@ -63,17 +62,12 @@ pub(super) fn select<'c>(
 }
 
 /// Returns the network of a proxy whose files no container mounts.
-pub(super) fn host_network(listed: &EngineContainers) -> ProxyNetwork {
+pub(super) fn host_network(listed: &EngineProxies) -> ProxyNetwork {
     // A container may reach the files by another path, through a link. That matters only if it moves port 80.
     let moves_http_port = listed
         .containers
         .iter()
-        .filter_map(|container| match &container.network {
-            ProxyNetwork::Bridge(ports) => Some(ports),
-            _ => None,
-        })
-        .flatten()
-        .any(|port| port.host.port() == HTTP.number && port.container != HTTP.number);
+        .any(|container| container.network.moves_http_port());
     if moves_http_port {
         ProxyNetwork::Unknown
     } else {
@@ -145,9 +139,4 @@ impl HostFiles<'_> {
             })
         })
     }
-}
-
-/// Returns whether one of two paths contains the other.
-fn overlaps(one: &Path, other: &Path) -> bool {
-    one.starts_with(other) || other.starts_with(one)
 }

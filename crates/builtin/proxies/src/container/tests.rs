@@ -1,9 +1,10 @@
 use std::fs;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
+use parking_lot::Mutex;
 use portolan_sites::{
-    ContainerMount, EngineContainers, EngineRegistration, PublishedPort, VariableSource,
+    ContainerMount, EngineProxies, EngineRegistration, PublishedPort, VariableSource,
 };
 use portolan_state::StateDirectory;
 
@@ -31,11 +32,13 @@ const NO_PORTS: ProxyNetwork = ProxyNetwork::Bridge(Vec::new());
 #[tokio::test]
 async fn only_the_variables_that_names_use_are_asked_for() {
     let caddy = "(dns) {\ntls {\ndns cloudflare {args[0]} {$SECRET} {$KEY:none}\n}\n}\n\
-                 {$A}.{$DOMAIN} b.{env.DOMAIN} c.{$OTHER:localhost} {\nimport dns {$TOKEN}\n}\n";
+                 {$A}.{$DOMAIN} b.{env.DOMAIN} c.{$OTHER:localhost} {\nimport dns {$TOKEN}\n\
+                 @bad not header Authorization {$KEY:none}\nheader {\nX-Api-Key {$KEY:none}\n}\n}\n";
     let nginx = "server { server_name ${A}.${DOMAIN} b.$DOMAIN c.$OTHER; set $a ${SECRET}; }";
     let traefik = "http:\n  routers:\n    a:\n      \
                    rule: Host(`{{ env \"A\" }}.{{ env \"DOMAIN\" }}`, `b.{{ env \"DOMAIN\" }}`)\n    c:\n      \
-                   rule: Host(`c.{{ env \"OTHER\" | default \"localhost\" }}`)\n  \
+                   rule: Host(`c.{{ env \"OTHER\" | default \"localhost\" }}`) \
+                   && Header(`X`, `{{ env \"KEY\" | default \"none\" }}`)\n  \
                    middlewares: {auth: {users: '{{ env \"SECRET\" }}'}}\n";
     for (product, home, file, text) in [
         (ProxyProduct::Caddy, "/etc/caddy", "Caddyfile", caddy),
@@ -151,7 +154,7 @@ async fn the_path_of_this_server_can_differ_from_that_of_the_host() {
     ]);
     let mut caddy = lab.container(ProxyProduct::Caddy, &[("", "/etc/caddy")]);
     caddy.mounts[0].source = "/srv/caddy".into();
-    lab.engine.publish(EngineState::Listed(EngineContainers {
+    lab.engine.publish(EngineState::Listed(EngineProxies {
         own_mounts: vec![ContainerMount {
             source: "/srv/caddy".into(),
             destination: lab.files.path(""),
@@ -281,11 +284,11 @@ impl Lab {
         }
     }
 
-    fn listed(&self, containers: &[ProxyContainer]) -> EngineContainers {
-        EngineContainers {
+    fn listed(&self, containers: &[ProxyContainer]) -> EngineProxies {
+        EngineProxies {
             containers: containers.iter().cloned().map(Arc::new).collect(),
             searched_paths: self.files.settings.paths.iter().cloned().collect(),
-            ..EngineContainers::default()
+            ..EngineProxies::default()
         }
     }
 
@@ -296,7 +299,7 @@ impl Lab {
 
     /// Sets the variables of all containers, from assignments that spaces separate.
     fn set_variables(&self, assignments: &str) {
-        *self.environment.values.lock().unwrap() = assignments
+        *self.environment.values.lock() = assignments
             .split(' ')
             .filter_map(|assignment| assignment.split_once('='))
             .map(|(name, value)| (name.to_owned(), value.to_owned()))
@@ -304,7 +307,7 @@ impl Lab {
     }
 
     fn asked(&self) -> String {
-        let asked = self.environment.asked.lock().unwrap();
+        let asked = self.environment.asked.lock();
         asked.iter().cloned().collect::<Vec<_>>().join(" ")
     }
 
@@ -331,8 +334,8 @@ impl VariableSource for Environment {
         _container: &'a str,
         names: &'a BTreeSet<String>,
     ) -> BoxFuture<'a, Option<ProxyVariables>> {
-        self.asked.lock().unwrap().extend(names.iter().cloned());
-        let mut values = self.values.lock().unwrap().clone();
+        self.asked.lock().extend(names.iter().cloned());
+        let mut values = self.values.lock().clone();
         values.retain(|name, _| names.contains(name));
         Box::pin(std::future::ready(Some(values)))
     }

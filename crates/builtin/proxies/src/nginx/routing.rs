@@ -1,4 +1,4 @@
-//! Works out whether a `server` block of nginx serves requests.
+//! Works out whether the directives and locations of nginx leave any request to be served.
 //!
 //! nginx serves files unless it is told otherwise. So a block serves requests unless its directives end all of them.
 

@@ -1,9 +1,11 @@
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;
 
+use portolan_table::SitePort;
+
 use super::*;
 use crate::fixture::ProxyFixture;
-use crate::site::HTTPS;
+use crate::site::{HTTP, HTTPS};
 use crate::syntax_error::SyntaxErrorKind;
 
 #[tokio::test]

@@ -173,6 +173,7 @@ impl TraefikExternals {
             proxy: Some(Proxy::Traefik),
             env_files: path_texts(&self.env_files),
             variables: process_variables(),
+            has_process_variables: true,
             variable_remedy: "Set the variable in the environment of this server or in an env_file.",
             domains: Vec::new(),
             containers: None,

@@ -9,14 +9,18 @@ pub(super) fn is_static_configuration(text: &str) -> bool {
     has("defaultrule") && !has("routers")
 }
 
-/// Returns those of the `unset` variables that a rule or an assignment mentions. The others may be secrets.
+/// Returns those of the `unset` variables that a `Host` matcher mentions, or an assignment with a default. The others may be secrets.
 pub(super) fn variables_of_rules(text: &str, unset: &BTreeSet<String>) -> BTreeSet<String> {
     if unset.is_empty() {
         return BTreeSet::new();
     }
+    let host_matchers = lines(text)
+        .flat_map(|line| line.split("Host").skip(1))
+        .filter_map(|rest| rest.split("&&").next()?.split("||").next());
     lines(text)
-        .filter(|line| line.contains("Host") || (line.contains(":=") && line.contains("default")))
-        .flat_map(|line| line.split(['"', '`', '\\']))
+        .filter(|line| line.contains(":=") && line.contains("default"))
+        .chain(host_matchers)
+        .flat_map(|text| text.split(['"', '`', '\\']))
         .filter(|word| unset.contains(*word))
         .map(str::to_owned)
         .collect()
