@@ -1,5 +1,7 @@
 use std::sync::Arc;
 
+use portolan_sites::{ContainerMount, ProxyContainer, ProxyProduct};
+
 use super::*;
 
 const CADDYFILE: &str = "/etc/caddy/Caddyfile";
@@ -35,10 +37,10 @@ fn traefik() -> ProxyContainer {
     proxy(ProxyProduct::Traefik, "/rules", "/srv/rules:/rules")
 }
 
-fn engine(containers: impl IntoIterator<Item = ProxyContainer>) -> EngineContainers {
-    EngineContainers {
+fn engine(containers: impl IntoIterator<Item = ProxyContainer>) -> EngineProxies {
+    EngineProxies {
         containers: containers.into_iter().map(Arc::new).collect(),
-        ..EngineContainers::default()
+        ..EngineProxies::default()
     }
 }
 
@@ -196,7 +198,7 @@ fn only_a_container_that_the_lan_reaches_as_a_proxy_gets_a_hint() {
 
 #[test]
 fn a_proxy_whose_files_are_read_gets_no_hint() {
-    let engine = EngineContainers {
+    let engine = EngineProxies {
         own_mounts: mounts("/srv/caddy:/proxy /srv/other:/srv/caddy/hidden"),
         ..engine([caddy()])
     };
