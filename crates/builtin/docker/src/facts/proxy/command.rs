@@ -45,11 +45,26 @@ impl<'a> CommandLine<'a> {
 
     /// Returns the arguments of the last command that runs a program called `name`.
     pub(super) fn arguments_of(&self, name: &str) -> Option<&[&'a str]> {
-        self.commands.iter().rev().find_map(|words| {
-            let start = words.iter().position(|word| !precedes_program(word))?;
-            let (program, arguments) = words.get(start..)?.split_first()?;
-            (file_name(program) == name).then_some(arguments)
-        })
+        self.commands
+            .iter()
+            .rev()
+            .filter_map(|words| program_of(words))
+            .find_map(|(program, arguments)| (program == name).then_some(arguments))
+    }
+
+    /// Returns the name and the arguments of the program that runs last.
+    pub(super) fn last_command(&self) -> Option<(&'a str, &[&'a str])> {
+        self.commands
+            .iter()
+            .rev()
+            .find_map(|words| program_of(words))
+    }
+
+    /// Returns whether the command ends with a shell that has no script.
+    pub(super) fn is_bare_shell(&self) -> bool {
+        self.words()
+            .last()
+            .is_some_and(|word| SHELLS.contains(&file_name(word)))
     }
 
     /// Returns the words of all commands.
@@ -70,6 +85,13 @@ pub(super) fn option<'a>(words: &[&'a str], names: &[&str]) -> Option<&'a str> {
             None if is_wanted(word) => words.get(index + 1).copied(),
             _ => None,
         })
+}
+
+/// Returns the name and the arguments of the program that one command runs.
+fn program_of<'w, 'a>(words: &'w [&'a str]) -> Option<(&'a str, &'w [&'a str])> {
+    let start = words.iter().position(|word| !precedes_program(word))?;
+    let (program, arguments) = words.get(start..)?.split_first()?;
+    Some((file_name(program), arguments))
 }
 
 /// Returns the index of the word after a shell's option `-c`.

@@ -8,6 +8,7 @@ use portolan_sites::ProxyProduct;
 use super::command::{CommandLine, option};
 use super::{ContainerRole, RecognizedProxy, configuration};
 use crate::facts::Labels;
+use crate::naming::pattern::is_one_off;
 
 /// The properties of a container that show which program it runs.
 #[derive(Debug)]
@@ -30,6 +31,18 @@ const NGINX_MAINTAINER: &str = "NGINX Docker Maintainers";
 
 const CADDY_MODE: &str = "CADDY_DOCKER_MODE";
 
+/// The commands of Caddy and the options of nginx that people run in a container of their own, and that serve no site.
+const CADDY_TOOLS: [&str; 7] = [
+    "adapt",
+    "fmt",
+    "hash-password",
+    "list-modules",
+    "reload",
+    "validate",
+    "version",
+];
+const NGINX_TOOLS: [&str; 5] = ["-s", "-t", "-T", "-v", "-V"];
+
 /// The variables that the images of proxies define.
 const VERSION_VARIABLES: [(&str, ProxyProduct); 3] = [
     ("CADDY_VERSION", ProxyProduct::Caddy),
@@ -49,6 +62,9 @@ pub(super) fn recognize(signs: &ContainerSigns<'_>) -> ContainerRole {
     if signs.runs("portolan") || signs.has_title("portolan") {
         return ContainerRole::Portolan;
     }
+    if is_one_off(signs.labels) || runs_tool(signs) {
+        return ContainerRole::Other;
+    }
     let evident = derived_product(signs)
         .or_else(|| product_of_program(signs))
         .or_else(|| product_of_image(signs));
@@ -62,6 +78,20 @@ pub(super) fn recognize(signs: &ContainerSigns<'_>) -> ContainerRole {
         is_doubtful: evident.is_none(),
         is_controller: product == ProxyProduct::CaddyDockerProxy && mode == Some("controller"),
     })
+}
+
+/// Returns whether a container uses the image of a proxy for something else, such as checking its files.
+fn runs_tool(signs: &ContainerSigns<'_>) -> bool {
+    let Some(last) = signs.command.last_command() else {
+        return signs.command.is_bare_shell();
+    };
+    match last {
+        ("caddy", [command, ..]) => CADDY_TOOLS.contains(command),
+        ("nginx" | "openresty", options) => options.iter().any(|word| NGINX_TOOLS.contains(word)),
+        // The entry point of Traefik's image puts the program before its commands.
+        ("traefik", ["version" | "healthcheck", ..]) | ("version" | "healthcheck", []) => true,
+        _ => false,
+    }
 }
 
 /// Recognizes the products that are built on Caddy or nginx, and so have their signs too.

@@ -61,6 +61,23 @@ fn check_both(cases: &[(Value, ContainerRole)]) {
 }
 
 #[test]
+fn a_container_that_only_uses_the_tools_of_a_proxy_is_none() {
+    let one_off = json!({ "com.docker.compose.oneoff": "True" });
+    let tools = [
+        json!({ "Image": "caddy:2", "Cmd": ["caddy", "validate", "--config", "/etc/caddy/Caddyfile"] }),
+        json!({ "Image": "caddy:2", "Cmd": ["sh"] }),
+        json!({ "Image": "caddy:2", "Cmd": ["caddy", "run"], "Labels": one_off }),
+        json!({ "Image": "nginx", "Cmd": ["/docker-entrypoint.sh", "nginx", "-t"] }),
+        json!({ "Image": "traefik", "Cmd": ["/entrypoint.sh", "version"] }),
+    ];
+    check_both(&tools.map(|config| (config, ContainerRole::Other)));
+    check_both(&[(
+        json!({ "Cmd": ["sh", "-c", "nginx -t && nginx"] }),
+        proxy(Nginx, "/etc/nginx/nginx.conf"),
+    )]);
+}
+
+#[test]
 fn the_usual_images_are_recognized_in_lists_and_inspections() {
     check_both(&[
         (
