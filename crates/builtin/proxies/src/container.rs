@@ -5,7 +5,7 @@
 
 mod selection;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -28,11 +28,16 @@ use crate::tree::RootInputs;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ProxyFacts {
     pub(crate) network: ProxyNetwork,
+    /// The fit of the container from which `network` follows.
+    certainty: Certainty,
     /// The container that is certain to be the proxy, if there is one.
     pub(crate) container: Option<KnownContainer>,
     /// The variables of the container that names use.
     pub(crate) variables: ProxyVariables,
 }
+
+/// The facts about the proxy of each configured path.
+pub(crate) type FactsByPath = BTreeMap<Arc<str>, ProxyFacts>;
 
 /// The container of a proxy.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -51,11 +56,13 @@ pub(crate) struct ProxyTracker {
     facts: ProxyFacts,
     /// The time at which an engine last confirmed the facts, or at which they were restored.
     confirmed_at: Option<Instant>,
-    /// The ID of the running container that can be asked for variables.
-    running_id: Option<String>,
+    /// The time since which no running container fits as well as the one that the facts are from.
+    absent_since: Option<Instant>,
+    /// The IDs of the running containers that can be asked for variables, the most likely proxy first.
+    running_ids: Vec<String>,
     /// The variables that names use.
     wanted: BTreeSet<String>,
-    /// Whether the running container has been asked for all of them.
+    /// Whether these containers have been asked for all of them.
     has_asked: bool,
     /// The time before which a question that has failed is not repeated.
     ask_again_at: Option<Instant>,
@@ -63,6 +70,12 @@ pub(crate) struct ProxyTracker {
 
 /// The time for which facts apply without an engine that confirms them. The proxy may have left its container.
 const FACTS_LIFETIME: Duration = Duration::from_hours(24);
+
+/// The time for which the engine may lack the proxy's container, before another or none decides the network.
+const REPLACEMENT_TIME: Duration = Duration::from_mins(5);
+
+/// The maximum number of containers that are asked for variables, while none is certain to be the proxy.
+const MAX_ASKED: usize = 8;
 
 const ASK_AGAIN_DELAY: Duration = Duration::from_secs(10);
 
@@ -125,7 +138,8 @@ impl ProxyTracker {
             path,
             facts: ProxyFacts::default(),
             confirmed_at: None,
-            running_id: None,
+            absent_since: None,
+            running_ids: Vec::new(),
             wanted: BTreeSet::new(),
             has_asked: true,
             ask_again_at: None,
@@ -136,10 +150,13 @@ impl ProxyTracker {
         &self.facts
     }
 
-    /// Takes the facts from before a restart.
-    pub(crate) fn restore(&mut self, facts: ProxyFacts, now: Instant) {
+    /// Takes the facts from before a restart or a reload, unless there are later ones.
+    pub(crate) fn restore(&mut self, facts: &ProxyFacts, now: Instant) {
+        if self.confirmed_at.is_some() || *facts == ProxyFacts::default() {
+            return;
+        }
         self.wanted = facts.variables.keys().cloned().collect();
-        self.facts = facts;
+        self.facts = facts.clone();
         self.confirmed_at = Some(now);
     }
 
@@ -163,41 +180,51 @@ impl ProxyTracker {
             self.facts = ProxyFacts::default();
         }
         let EngineState::Listed(listed) = engines else {
-            self.set_running(None);
+            self.set_running(&[]);
+            self.absent_since = None;
             if self.confirmed_at.is_none() && layout.is_of_package() {
                 self.facts.network = ProxyNetwork::Host;
             }
             return;
         };
-        let is_known = self.facts.container.is_some();
-        match select(listed, &self.path, layout) {
-            Some((container, Certainty::Proxy(product))) => {
-                self.set_running(Some(container));
-                self.facts.container = Some(KnownContainer {
-                    product,
-                    configuration: container.configuration.clone(),
-                    mounts: MountMap {
-                        proxy: container.mounts.clone(),
-                        own: listed.own_mounts.clone(),
-                    },
-                });
-                self.facts.network = container.network.clone();
-            }
-            Some((container, Certainty::Possible)) if !is_known => {
-                self.set_running(Some(container));
-                self.facts.network = ProxyNetwork::Unknown;
-            }
-            None if !is_known && self.facts.variables.is_empty() => {
-                self.set_running(None);
-                self.facts.network = host_network(listed);
-            }
-            // The container is stopped, or is being replaced.
-            _ => {
-                self.set_running(None);
+        let candidates = select(listed, &self.path, layout);
+        let certainty = candidates
+            .first()
+            .map_or(Certainty::None, |(_, certainty)| *certainty);
+        if certainty < self.facts.certainty {
+            let since = *self.absent_since.get_or_insert(now);
+            if now.saturating_duration_since(since) < REPLACEMENT_TIME {
+                self.set_running(&[]);
                 return;
             }
         }
-        self.confirmed_at = Some(now);
+        self.absent_since = None;
+        self.facts.certainty = certainty;
+
+        if let [(container, Certainty::Proxy | Certainty::MainProxy), ..] = candidates[..] {
+            self.set_running(&candidates[..1]);
+            self.facts.network = container.network.clone();
+            self.facts.container = container.product.map(|product| KnownContainer {
+                product,
+                configuration: container.configuration.clone(),
+                mounts: MountMap {
+                    proxy: container.mounts.clone(),
+                    own: listed.own_mounts.clone(),
+                },
+            });
+            self.confirmed_at = Some(now);
+            return;
+        }
+        self.set_running(&candidates);
+        self.facts.network = match certainty {
+            Certainty::None => host_network(listed),
+            _ => ProxyNetwork::Unknown,
+        };
+        // The mounts and the variables of a proxy that is stopped do no harm, and keep its names.
+        let has_old_variables = certainty == Certainty::None && !self.facts.variables.is_empty();
+        if self.facts.container.is_none() && !has_old_variables {
+            self.confirmed_at = Some(now);
+        }
     }
 
     /// Adds the variables with the domain of the proxy, if it has any.
@@ -216,30 +243,39 @@ impl ProxyTracker {
         }
     }
 
-    /// Asks the running container for the wanted variables, unless that has been done. Returns whether they have
+    /// Asks the running containers for the wanted variables, unless that has been done. Returns whether they have
     /// changed.
     pub(crate) async fn ask(&mut self, directory: &ProxyDirectory, now: Instant) -> bool {
         let is_waiting = self.ask_again_at.is_some_and(|time| now < time);
-        if self.has_asked || self.wanted.is_empty() || is_waiting {
+        if self.has_asked || self.wanted.is_empty() || self.running_ids.is_empty() || is_waiting {
             return false;
         }
-        let Some(id) = &self.running_id else {
-            return false;
+        // That a container lacks a variable means nothing, unless it is the proxy.
+        let mut variables = match self.facts.certainty {
+            Certainty::Proxy | Certainty::MainProxy => ProxyVariables::new(),
+            Certainty::None | Certainty::Possible => self.facts.variables.clone(),
         };
-        let Some(variables) = directory.variables(id, &self.wanted).await else {
-            self.ask_again_at = Some(now + ASK_AGAIN_DELAY);
-            return false;
-        };
+        for id in self.running_ids.iter().rev() {
+            let Some(of_container) = directory.variables(id, &self.wanted).await else {
+                self.ask_again_at = Some(now + ASK_AGAIN_DELAY);
+                return false;
+            };
+            variables.extend(of_container);
+        }
         self.has_asked = true;
         let has_changed = variables != self.facts.variables;
         self.facts.variables = variables;
         has_changed
     }
 
-    fn set_running(&mut self, container: Option<&ProxyContainer>) {
-        let id = container.map(|container| &container.id);
-        if id != self.running_id.as_ref() {
-            self.running_id = id.cloned();
+    fn set_running(&mut self, candidates: &[(&ProxyContainer, Certainty)]) {
+        let ids: Vec<_> = candidates
+            .iter()
+            .take(MAX_ASKED)
+            .map(|(container, _)| container.id.clone())
+            .collect();
+        if ids != self.running_ids {
+            self.running_ids = ids;
             self.has_asked = false;
             self.ask_again_at = None;
         }

@@ -1,11 +1,12 @@
 //! Collects the sites below one configured path, and the places whose names cannot be served.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashSet};
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use portolan_proto::Name;
+use portolan_sites::Listener;
 
 use crate::environment::{EnvVariables, is_variable_character};
 use crate::includes::{IncludeFault, IncludeListing};
@@ -19,6 +20,8 @@ pub(crate) struct Findings<'t> {
     root: &'t ConfigRoot,
     proxy: Proxy,
     pub(crate) sites: Vec<Site>,
+    /// The distinct lists of listeners, which the sites share.
+    listeners: HashSet<Arc<[Listener]>>,
     pub(crate) omissions: BTreeSet<Omission>,
     /// The includes that the search has asked for, as absolute patterns.
     pub(crate) patterns: BTreeSet<PathBuf>,
@@ -85,6 +88,7 @@ impl<'t> Findings<'t> {
             root,
             proxy,
             sites: Vec::new(),
+            listeners: HashSet::new(),
             omissions: BTreeSet::new(),
             patterns: BTreeSet::new(),
             wanted_variables: BTreeSet::new(),
@@ -143,10 +147,14 @@ impl<'t> Findings<'t> {
         }
     }
 
-    pub(crate) fn add_site(&mut self, name: Name, place: Place, service: SiteService) {
+    pub(crate) fn add_site(&mut self, name: Name, place: Place, mut service: SiteService) {
         if self.sites.len() == MAX_SITES {
             self.omissions.insert(Omission::too_many_names(&place));
             return;
+        }
+        match self.listeners.get(&service.listeners) {
+            Some(shared) => service.listeners = Arc::clone(shared),
+            None => drop(self.listeners.insert(Arc::clone(&service.listeners))),
         }
         self.sites.push(Site {
             name,

@@ -71,7 +71,7 @@ fn tree_of(proxy: Proxy, input: &[u8]) -> ConfigTree {
         evidence: Evidence::Name,
         is_single_file: false,
         has_unread_sites: false,
-        mounts: None,
+        container: None,
     };
     ConfigTree {
         roots: vec![ConfigRoot {

@@ -16,7 +16,7 @@ use portolan_file_watch::paths::{ListedFile, PathListing, is_absent, is_pattern}
 use portolan_sites::paths::normalize;
 
 use crate::MAX_FILES;
-use crate::mounts::MountMap;
+use crate::layout::ContainerPaths;
 
 /// The files that one include names.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -48,8 +48,8 @@ pub(crate) struct IncludeLister<'a> {
     allowed: &'a [PathBuf],
     /// The [home](crate::layout::Layout::home) of the proxy.
     home: &'a Path,
-    /// The mounts of its container, which replace all guesses about its paths.
-    mounts: Option<&'a MountMap>,
+    /// Its paths in its container, if that is known.
+    container: Option<&'a ContainerPaths>,
     found: BTreeMap<Arc<str>, io::Result<FileStamp>>,
     /// The directories in which files may appear.
     directories: BTreeSet<PathBuf>,
@@ -147,12 +147,12 @@ impl<'a> IncludeLister<'a> {
     pub(crate) fn new(
         allowed: &'a [PathBuf],
         home: &'a Path,
-        mounts: Option<&'a MountMap>,
+        container: Option<&'a ContainerPaths>,
     ) -> Self {
         Self {
             allowed,
             home,
-            mounts,
+            container,
             found: BTreeMap::new(),
             directories: BTreeSet::new(),
             is_truncated: false,
@@ -162,18 +162,33 @@ impl<'a> IncludeLister<'a> {
     /// Lists the files that match an absolute pattern of the proxy. Blocks.
     pub(crate) fn list(&mut self, pattern: &Path) -> IncludeListing {
         let mut listing = IncludeListing::EMPTY;
-        let Some(mounts) = self.mounts else {
+        let Some(container) = self.container else {
             self.add_matches(pattern, &mut listing);
             return listing;
         };
-        let patterns = mounts.local_patterns(&normalize(pattern));
-        if patterns.is_empty() {
-            listing.fault = Some(IncludeFault::NoFile);
+        let pattern = normalize(pattern);
+        let mounted = container.mounts.local_patterns(&pattern);
+        for local in &mounted {
+            if self.split(local).is_some() {
+                self.add_matches(local, &mut listing);
+            } else {
+                listing.fault = Some(IncludeFault::Outside);
+            }
         }
-        for pattern in &patterns {
-            self.add_matches(pattern, &mut listing);
+        if mounted.iter().any(|local| self.split(local).is_some()) {
+            return listing;
         }
-        listing
+
+        // The image may have a copy of our files, or a volume may stand for our directory.
+        let mut guessed = IncludeListing::EMPTY;
+        match pattern.strip_prefix(&container.home) {
+            Ok(rest) => self.add_matches(&self.home.join(rest), &mut guessed),
+            Err(_) => self.add_matches(&pattern, &mut guessed),
+        }
+        if guessed.files.is_empty() {
+            guessed.fault = listing.fault.or(Some(IncludeFault::NoFile));
+        }
+        guessed
     }
 
     /// Adds the files that match a pattern to `listing`.
@@ -242,9 +257,6 @@ impl<'a> IncludeLister<'a> {
             return None;
         }
         let path = normalize(path);
-        if self.mounts.is_some() {
-            return self.split(&path);
-        }
         self.split(&path).or_else(|| {
             let moved = self.home.join(self.part_in_home(&path)?);
             self.split(&normalize(&moved))
@@ -329,8 +341,8 @@ impl<'a> IncludeLister<'a> {
             _ => return Err(PathFailure::Absent),
         };
         let target = self
-            .mounts
-            .and_then(|mounts| mounts.local_path(&target))
+            .container
+            .and_then(|container| container.mounts.local_path(&target))
             .unwrap_or_else(|| directory.join(target));
         let (start, rest) = self.locate(&target).ok_or(PathFailure::Outside)?;
         let mut reached = (start, metadata);

@@ -27,8 +27,16 @@ pub(crate) struct Layout {
     /// Whether a directory in `home` with an unusual name has `*.conf` files, which a container that we do not know
     /// may get as its `conf.d`.
     pub(crate) has_unread_sites: bool,
-    /// The mounts of the proxy's container, if it is known. `home` and all patterns are then paths in there.
-    pub(crate) mounts: Option<MountMap>,
+    /// The paths in the proxy's container, if that is known. All patterns are then paths in there.
+    pub(crate) container: Option<ContainerPaths>,
+}
+
+/// The paths of a proxy in its container.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct ContainerPaths {
+    /// The directory of its main file.
+    pub(crate) home: PathBuf,
+    pub(crate) mounts: MountMap,
 }
 
 /// The sign by which a layout was recognized, the weakest first.
@@ -168,8 +176,11 @@ impl Layout {
         (!entries.is_empty()).then(|| Self {
             entries,
             is_single_file: self.is_single_file,
-            mounts: Some(mounts.clone()),
-            ..Self::new(proxy, home, &[])
+            container: Some(ContainerPaths {
+                home: home.to_owned(),
+                mounts: mounts.clone(),
+            }),
+            ..Self::new(proxy, &self.home, &[])
         })
     }
 
@@ -180,16 +191,21 @@ impl Layout {
 
     /// Returns the absolute pattern for one that may be relative to the home.
     pub(crate) fn pattern(&self, pattern: &str) -> PathBuf {
-        self.home.join(pattern)
+        match &self.container {
+            Some(container) => container.home.join(pattern),
+            None => self.home.join(pattern),
+        }
+    }
+
+    /// Returns the mounts of the proxy's container, if that is known.
+    pub(crate) fn mounts(&self) -> Option<&MountMap> {
+        self.container.as_ref().map(|container| &container.mounts)
     }
 
     /// Returns the place that stands for an entry in messages.
     pub(crate) fn place(&self, entry: &str) -> Place {
         let pattern = self.pattern(entry);
-        let local = self
-            .mounts
-            .as_ref()
-            .and_then(|mounts| mounts.local_path(&pattern));
+        let local = self.mounts().and_then(|mounts| mounts.local_path(&pattern));
         Place {
             file: local.unwrap_or(pattern).to_string_lossy().into(),
             line: None,
@@ -204,7 +220,7 @@ impl Layout {
             evidence: Evidence::Name,
             is_single_file: false,
             has_unread_sites: false,
-            mounts: None,
+            container: None,
         }
     }
 

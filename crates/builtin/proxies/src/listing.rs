@@ -79,10 +79,7 @@ impl RootListings {
             let listing = match layout {
                 Ok(_) if root.is_empty && root.has_sites && expects_sites => PathListing::Missing,
                 Ok(layout) if let Some(lost) = root.lost_layout(layout.as_ref()) => {
-                    match lost.mounts {
-                        Some(_) => PathListing::Missing,
-                        None => list_lost_home(&lost.home),
-                    }
+                    list_lost_home(&lost.home)
                 }
                 Ok(layout) => {
                     root.update_layout(layout);
@@ -109,7 +106,7 @@ impl RootListings {
 
 /// Returns the layout that the root has in its container, if that is known and its first file is there.
 fn layout_in_container(detected: &Layout, root: &ConfigRoot) -> Option<Layout> {
-    let has_start = |layout: &Layout| match (&layout.entries[..], &layout.mounts) {
+    let has_start = |layout: &Layout| match (&layout.entries[..], layout.mounts()) {
         ([entry], Some(mounts)) if !paths::is_pattern(entry) => mounts
             .local_path(&layout.pattern(entry))
             .is_some_and(|file| file.symlink_metadata().is_ok()),
@@ -152,11 +149,11 @@ fn list_root(
         Some(layout) => &layout.home,
         None => Path::new(&*root.path),
     };
-    let mounts = root
+    let container = root
         .layout
         .as_ref()
-        .and_then(|layout| layout.mounts.as_ref());
-    let mut lister = IncludeLister::new(allowed, home, mounts);
+        .and_then(|layout| layout.container.as_ref());
+    let mut lister = IncludeLister::new(allowed, home, container);
     let listings: Vec<_> = root
         .includes
         .keys()

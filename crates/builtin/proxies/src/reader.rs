@@ -26,6 +26,7 @@ use tracing::debug;
 use self::proxies::RootProxies;
 use crate::MAX_DEPTH;
 use crate::caddy::CaddyFile;
+use crate::container::FactsByPath;
 use crate::environment::{EnvVariables, ProxyEnvironment};
 use crate::layout::Evidence;
 use crate::listing::{DetectedRoot, FileOwner, RootListings};
@@ -58,6 +59,8 @@ pub(crate) struct ReaderSettings {
     pub(crate) domains: Vec<Name>,
     /// The containers that may be the proxies, unless the directive does not ask for them.
     pub(crate) containers: Option<ProxyDirectory>,
+    /// The facts about the proxies of the directive that a reload replaces with this one.
+    pub(crate) earlier_facts: FactsByPath,
     /// Whether every rule of Traefik gives a name, as in Joyride. That includes addresses and `localhost`.
     pub(crate) serves_every_rule: bool,
     /// Whether a path without sites is a problem.
@@ -161,7 +164,7 @@ impl ProxyReader {
             proxy: settings.proxy,
             domains: settings.domains,
             expects_sites: settings.expects_sites,
-            proxies: RootProxies::new(settings.containers, &tree.roots),
+            proxies: RootProxies::new(settings.containers, &tree.roots, &settings.earlier_facts),
             tree: Arc::new(tree),
             is_search_due: true,
             retry_at: None,
@@ -257,6 +260,12 @@ impl ProxyReader {
     /// Makes the next scan return all sites, even if they have not changed.
     pub(crate) fn request_search(&mut self) {
         self.is_search_due = true;
+    }
+
+    /// Returns the facts about the proxy of each path.
+    pub(crate) fn facts(&self) -> FactsByPath {
+        let paths = self.tree.roots.iter().map(|root| Arc::clone(&root.path));
+        paths.zip(self.proxies.facts().cloned()).collect()
     }
 
     /// Returns the way in which the LAN reaches the proxy of a configured path.
@@ -393,6 +402,7 @@ impl ProxyReader {
     pub(crate) fn has_read_required(&self) -> bool {
         self.broken.is_empty()
             && !self.was_cut_short
+            && !self.proxies.awaits_engines()
             && self.environment.has_read_all()
             && self.monitor.has_read_required()
     }

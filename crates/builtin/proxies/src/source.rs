@@ -22,6 +22,7 @@ use portolan_source::{
 use portolan_table::{LoadPolicy, SourceKind, SourceLoad, WildcardDepth};
 use tokio::sync::watch;
 
+use crate::container::FactsByPath;
 use crate::directive::{FORM, PATHS_VARIABLE, ProxyNames, setup};
 use crate::reader::ReaderSettings;
 use crate::site_table::{SiteGrouping, SiteLayers};
@@ -124,11 +125,13 @@ impl NameSource for ProxyNames {
         let &[any_depth, one_label] = context.layers else {
             anyhow::bail!("{PLUGIN} needs two layers");
         };
+        let mut earlier_facts = FactsByPath::new();
         if let Some(previous) = context
             .predecessor
             .and_then(|source| source.get::<ProxyInspector>())
         {
             previous.task.ensure_room_for_successor(PLUGIN)?;
+            earlier_facts = previous.task.facts.borrow().clone();
         }
         let host = [
             self.address.as_ref(),
@@ -142,6 +145,7 @@ impl NameSource for ProxyNames {
             reader: ReaderSettings {
                 state_directory: Some(context.services.state_directory.clone()),
                 containers: Some(context.services.proxies.clone()),
+                earlier_facts,
                 ..self.reader_settings()
             },
             layers: SiteLayers {
@@ -210,6 +214,7 @@ impl ProxyNames {
             variable_remedy: "Add the variable to PROXY_ENV, with = and the value that the proxy has.",
             domains: self.domains.clone(),
             containers: None,
+            earlier_facts: FactsByPath::new(),
             serves_every_rule: false,
             expects_sites: true,
             metrics: None,

@@ -4,7 +4,8 @@
 //! The sites should not get their public addresses meanwhile.
 //!
 //! A file is a [`RecoveryFile`] with an array of [`StoredSite`]s. `HASH` is the FNV-1a hash of the configured path,
-//! followed by the settings that complete names if there are any, in 16 hexadecimal digits. The server works without the files, so a failure to use them raises no problem.
+//! followed by the settings that complete names if there are any, in 16 hexadecimal digits. The facts about the proxy are in `HASH.proxy`,
+//! whose hash is that of the path alone. The server works without the files, so a failure to use them raises no problem.
 
 use std::collections::BTreeMap;
 use std::hash::Hasher as _;
@@ -48,9 +49,9 @@ struct StoredSite {
     line: Option<u32>,
     /// The number of the port, and whether it has TLS.
     port: Option<(u16, bool)>,
-    /// The address, the port and the use of TLS of each listener. Without any, they are unknown.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    listeners: Vec<(IpAddr, Option<u16>, bool)>,
+    /// The address, the port and the use of TLS of each listener, unless they are those of the site before.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    listeners: Option<Vec<(IpAddr, Option<u16>, bool)>>,
     /// Whether the name is a wildcard of Traefik with two stars.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     has_two_stars: bool,
@@ -70,7 +71,10 @@ impl SiteStore {
         blocking(move || {
             let read = |root: &Arc<str>| {
                 let stored: Vec<StoredSite> = file(&directory, root, &variant, SITES).read()?;
-                let sites = stored.into_iter().filter_map(|site| site.into_site(root));
+                let mut listeners = Arc::default();
+                let sites = stored
+                    .into_iter()
+                    .filter_map(|site| site.into_site(root, &mut listeners));
                 Some((Arc::clone(root), sites.collect()))
             };
             Self {
@@ -78,11 +82,7 @@ impl SiteStore {
                 unsaved: BTreeMap::new(),
                 facts: roots
                     .iter()
-                    .map(|root| {
-                        file(&directory, root, &variant, FACTS)
-                            .read()
-                            .unwrap_or_default()
-                    })
+                    .map(|root| file(&directory, root, "", FACTS).read().unwrap_or_default())
                     .collect(),
                 unsaved_facts: BTreeMap::new(),
                 directory,
@@ -140,20 +140,27 @@ impl SiteStore {
             return;
         }
         for root in &self.roots {
-            let of_root = sites
+            let mut listeners: &[Listener] = &[];
+            let stored = sites
                 .iter()
-                .filter(|site| site.root == *root && !site.is_idle_wildcard());
-            self.unsaved
-                .insert(Arc::clone(root), of_root.map(StoredSite::of).collect());
+                .filter(|site| site.root == *root && !site.is_idle_wildcard())
+                .map(|site| {
+                    StoredSite::of(
+                        site,
+                        std::mem::replace(&mut listeners, &site.service.listeners),
+                    )
+                })
+                .collect();
+            self.unsaved.insert(Arc::clone(root), stored);
         }
     }
 
     /// Writes what has changed. Whatever cannot be written yet is tried again by the next call.
     pub(crate) async fn save(&mut self) -> Result<(), FileTaskError> {
         let sites = std::mem::take(&mut self.unsaved);
-        self.unsaved = self.write(sites, SITES).await?;
+        self.unsaved = self.write(sites, self.variant.clone(), SITES).await?;
         let facts = std::mem::take(&mut self.unsaved_facts);
-        self.unsaved_facts = self.write(facts, FACTS).await?;
+        self.unsaved_facts = self.write(facts, String::new(), FACTS).await?;
         Ok(())
     }
 
@@ -161,13 +168,13 @@ impl SiteStore {
     async fn write<T: Serialize + DeserializeOwned + Send + 'static>(
         &self,
         mut values: BTreeMap<Arc<str>, T>,
+        variant: String,
         extension: &'static str,
     ) -> Result<BTreeMap<Arc<str>, T>, FileTaskError> {
         if values.is_empty() {
             return Ok(values);
         }
         let directory = self.directory.clone();
-        let variant = self.variant.clone();
         blocking(move || {
             values.retain(|root, value| {
                 file(&directory, root, &variant, extension)
@@ -181,38 +188,45 @@ impl SiteStore {
 }
 
 impl StoredSite {
-    fn of(site: &Site) -> Self {
+    /// Converts a site that follows one with `earlier_listeners`.
+    fn of(site: &Site, earlier_listeners: &[Listener]) -> Self {
         let service = &site.service;
+        let listeners = (*service.listeners != *earlier_listeners).then(|| {
+            service
+                .listeners
+                .iter()
+                .map(|listener| (listener.address, listener.port, listener.is_https))
+                .collect()
+        });
         Self {
             name: site.name.to_string(),
             proxy: site.proxy,
             file: site.place.file.to_string(),
             line: site.place.line,
             port: service.port.map(|port| (port.number, port.is_https)),
-            listeners: service
-                .listeners
-                .iter()
-                .map(|listener| (listener.address, listener.port, listener.is_https))
-                .collect(),
+            listeners,
             has_two_stars: site.proxy == Proxy::Traefik
                 && service.wildcard_depth == WildcardDepth::Any,
         }
     }
 
-    fn into_site(self, root: &Arc<str>) -> Option<Site> {
-        let service = SiteService {
-            port: self
-                .port
-                .map(|(number, is_https)| SitePort { number, is_https }),
-            listeners: self
-                .listeners
+    /// Converts a site that follows one with `listeners`, and replaces these with its own.
+    fn into_site(self, root: &Arc<str>, listeners: &mut Arc<[Listener]>) -> Option<Site> {
+        if let Some(own) = self.listeners {
+            *listeners = own
                 .into_iter()
                 .map(|(address, port, is_https)| Listener {
                     address,
                     port,
                     is_https,
                 })
-                .collect(),
+                .collect();
+        }
+        let service = SiteService {
+            port: self
+                .port
+                .map(|(number, is_https)| SitePort { number, is_https }),
+            listeners: Arc::clone(listeners),
             action: SiteAction::Serves,
             wildcard_depth: if self.proxy == Proxy::Nginx || self.has_two_stars {
                 WildcardDepth::Any

@@ -16,6 +16,7 @@ use portolan_table::{HoldReason, LoadState, RecordChangeBatch, RecordRow, Source
 use tokio::sync::{mpsc, watch};
 use tracing::info;
 
+use crate::container::FactsByPath;
 use crate::decision::DecidedSites;
 use crate::reader::{ProxyReader, ReaderSettings};
 use crate::site_table::{SiteGrouping, SiteLayers, SiteName, SiteTable, SourceKey};
@@ -53,6 +54,8 @@ pub(crate) struct ProxyTaskHandle {
     pub(crate) broken: watch::Receiver<BTreeSet<Arc<str>>>,
     /// The sites to which a rule gives no name.
     pub(crate) left_out: watch::Receiver<Arc<[LeftOutSite]>>,
+    /// The facts about the proxies, for the task that follows this one.
+    pub(crate) facts: watch::Receiver<FactsByPath>,
     name_count: Arc<AtomicUsize>,
 }
 
@@ -64,6 +67,7 @@ pub(crate) struct ProxyTask {
     rows: RowSender,
     broken: watch::Sender<BTreeSet<Arc<str>>>,
     left_out: watch::Sender<Arc<[LeftOutSite]>>,
+    facts: watch::Sender<FactsByPath>,
     name_count: Arc<AtomicUsize>,
     addresses: SiteAddresses,
     hold: Duration,
@@ -125,6 +129,7 @@ impl ProxyTask {
             rows: RowSender::new(batches),
             broken: watch::Sender::default(),
             left_out: watch::Sender::default(),
+            facts: watch::Sender::default(),
             name_count: Arc::default(),
             addresses,
             hold: settings.hold,
@@ -135,6 +140,7 @@ impl ProxyTask {
             state: task.rows.state(),
             broken: task.broken.subscribe(),
             left_out: task.left_out.subscribe(),
+            facts: task.facts.subscribe(),
             name_count: Arc::clone(&task.name_count),
         };
         let target = task.reader.monitor().target();
@@ -167,6 +173,7 @@ impl ProxyTask {
             None => BTreeSet::new(),
         };
         changed.append(&mut self.table.expire(clock::now()));
+        self.facts.send_replace(self.reader.facts());
         self.broken.send_replace(self.reader.broken().clone());
 
         let changes = changed.into_iter().map(|key| self.update(key)).collect();

@@ -217,8 +217,7 @@ impl ConfigRoot {
     /// Returns whether a file or directory is part of the root.
     pub(crate) fn contains(&self, path: &str) -> bool {
         let path = Path::new(path);
-        let is_in_home =
-            |layout: &Layout| layout.mounts.is_none() && path.starts_with(&layout.home);
+        let is_in_home = |layout: &Layout| path.starts_with(&layout.home);
         path.starts_with(&*self.path)
             || path.starts_with(&self.absolute_path)
             || self.layout.as_ref().is_some_and(is_in_home)
@@ -227,10 +226,7 @@ impl ConfigRoot {
     /// Returns the pattern that an import of `target` in `file` stands for.
     pub(crate) fn beside(&self, file: &str, target: &str) -> PathBuf {
         let file = Path::new(file);
-        let mounts = self
-            .layout
-            .as_ref()
-            .and_then(|layout| layout.mounts.as_ref());
+        let mounts = self.layout.as_ref().and_then(Layout::mounts);
         let in_container = mounts.and_then(|mounts| mounts.proxy_path(file));
         in_container
             .as_deref()

@@ -36,7 +36,7 @@ pub(super) struct SiteReader<'r, 't> {
 const MAX_COST: usize = 1_000_000;
 
 /// The maximum number of listeners that are worked out for a site. With more, they count as unknown.
-const MAX_LISTENERS: usize = 64;
+const MAX_LISTENERS: usize = 16;
 
 impl<'r, 't> SiteReader<'r, 't> {
     /// Creates the reader. `unread` stands for the named routes that are missing.

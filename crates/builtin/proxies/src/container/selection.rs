@@ -3,6 +3,7 @@
 //! An editor or a backup job may mount the same files, and many applications are built on nginx. Their ports say
 //! nothing about the sites, so only a recognized proxy that has the files as its configuration is certain.
 
+use std::cmp::Reverse;
 use std::path::Path;
 
 use glob::Pattern;
@@ -10,15 +11,23 @@ use portolan_sites::paths::{on_host, overlaps};
 use portolan_sites::{
     ContainerMount, EngineProxies, Proxy, ProxyContainer, ProxyNetwork, ProxyProduct,
 };
+use serde::{Deserialize, Serialize};
 
 use crate::layout::{Evidence, Layout};
 
-/// The degree to which a container is known to be the proxy of a path.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// The degree to which a container is known to be the proxy of a path, the lowest first.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub(super) enum Certainty {
+    /// There is no such container.
+    #[default]
+    None,
     /// It mounts the files, so its variables are worth asking for.
     Possible,
-    Proxy(ProxyProduct),
+    /// It is a proxy, and has some of the files as its configuration.
+    Proxy,
+    /// It is a proxy, and starts with the file with which the layout does.
+    MainProxy,
 }
 
 /// The files of one path, as the host has them.
@@ -30,12 +39,12 @@ struct HostFiles<'f> {
     layout: &'f Layout,
 }
 
-/// Returns the container that fits the files at `path` best, if any mounts them.
+/// Returns the containers that mount the files at `path`, the most likely proxy first.
 pub(super) fn select<'c>(
     listed: &'c EngineProxies,
     path: &Path,
     layout: &Layout,
-) -> Option<(&'c ProxyContainer, Certainty)> {
+) -> Vec<(&'c ProxyContainer, Certainty)> {
     let top = if layout.home.starts_with(path) {
         &layout.home
     } else {
@@ -46,19 +55,21 @@ pub(super) fn select<'c>(
         home: &on_host(&listed.own_mounts, &layout.home),
         layout,
     };
-    listed
+    let mut candidates: Vec<_> = listed
         .containers
         .iter()
-        .filter_map(|container| Some((&**container, files.certainty(container)?)))
-        .max_by_key(|(container, certainty)| {
-            (
-                *certainty != Certainty::Possible,
-                files.is_entry_mounted(container),
-                container.product.is_some(),
-                container.network != ProxyNetwork::Bridge(Vec::new()),
-                &container.name,
-            )
-        })
+        .map(|container| (&**container, files.certainty(container)))
+        .filter(|(_, certainty)| *certainty != Certainty::None)
+        .collect();
+    // Of two that fit equally, the one with ports leaves out fewer sites.
+    candidates.sort_by_key(|(container, certainty)| {
+        let port_count = match &container.network {
+            ProxyNetwork::Bridge(ports) => ports.len(),
+            _ => usize::MAX,
+        };
+        (Reverse((*certainty, port_count)), &container.name)
+    });
+    candidates
 }
 
 /// Returns the network of a proxy whose files no container mounts.
@@ -76,51 +87,67 @@ pub(super) fn host_network(listed: &EngineProxies) -> ProxyNetwork {
 }
 
 impl HostFiles<'_> {
-    fn certainty(&self, container: &ProxyContainer) -> Option<Certainty> {
+    fn certainty(&self, container: &ProxyContainer) -> Certainty {
         let fits_layout = |product: &ProxyProduct| {
             product.proxy() == self.layout.proxy || self.layout.evidence != Evidence::Name
         };
-        let mut mounts = container.mounts.iter();
-        let Some(product) = container.product.filter(fits_layout) else {
-            let is_inside = mounts.any(|mount| mount.source.starts_with(self.top));
-            return is_inside.then_some(Certainty::Possible);
-        };
-        if self.is_configuration_of(container, product) {
-            return Some(Certainty::Proxy(product));
+        let product = container.product.filter(fits_layout);
+        if let Some(product) = product {
+            let main_file = container
+                .configuration
+                .as_ref()
+                .and_then(|file| ContainerMount::host_path(&container.mounts, file));
+            match main_file {
+                Some(file) if self.is_entry(&file) => return Certainty::MainProxy,
+                Some(file) if file.parent() == Some(self.top) => return Certainty::Proxy,
+                _ if self.is_read_by(container, product) => return Certainty::Proxy,
+                _ => {}
+            }
         }
-        mounts
-            .any(|mount| overlaps(&mount.source, self.top))
-            .then_some(Certainty::Possible)
+        // A proxy may reach the files from above, but so do many tools that mount all of `/srv`.
+        let is_mounted = container.mounts.iter().any(|mount| match product {
+            Some(_) => overlaps(&mount.source, self.top),
+            None => mount.source.starts_with(self.top),
+        });
+        if is_mounted {
+            Certainty::Possible
+        } else {
+            Certainty::None
+        }
     }
 
-    fn is_configuration_of(&self, container: &ProxyContainer, product: ProxyProduct) -> bool {
-        let Some(configuration) = &container.configuration else {
-            return self.is_entry_mounted(container);
-        };
-        let main_file = ContainerMount::host_path(&container.mounts, configuration);
-        if main_file.is_some_and(|file| file == self.top || file.parent() == Some(self.top)) {
-            return true;
-        }
-        // Traefik may have a static file, which overrides what its arguments say. Caddy imports from anywhere.
-        if product.proxy() != Proxy::Nginx {
-            return product.proxy() == self.layout.proxy && self.is_entry_mounted(container);
-        }
-        let directory = match configuration.extension() {
-            Some(_) => configuration.parent().unwrap_or(configuration),
-            None => configuration,
-        };
-        let is_in_directory =
-            container
-                .mounts
+    fn is_entry(&self, file: &Path) -> bool {
+        file == self.top
+            || self
+                .layout
+                .entries
                 .iter()
-                .any(|mount| match self.top.strip_prefix(&mount.source) {
-                    Ok(rest) => overlaps(&mount.destination.join(rest), directory),
-                    Err(_) => {
-                        mount.source.starts_with(self.top)
-                            && overlaps(&mount.destination, directory)
-                    }
-                });
-        is_in_directory && self.is_entry_mounted(container)
+                .any(|entry| self.home.join(entry) == file)
+    }
+
+    /// Returns whether a proxy whose main file is elsewhere includes the files.
+    fn is_read_by(&self, container: &ProxyContainer, product: ProxyProduct) -> bool {
+        if !self.is_entry_mounted(container) {
+            return false;
+        }
+        let Some(configuration) = &container.configuration else {
+            return true;
+        };
+        let directory = match configuration.extension() {
+            None if product.proxy() != Proxy::Caddy => configuration,
+            _ => configuration.parent().unwrap_or(configuration),
+        };
+        // Caddy imports from anywhere, and the static file of Traefik overrides what its arguments say.
+        let reads_any_mount =
+            product.proxy() != Proxy::Nginx && product.proxy() == self.layout.proxy;
+        container.mounts.iter().any(|mount| {
+            if mount.source.starts_with(self.top) {
+                return reads_any_mount || overlaps(&mount.destination, directory);
+            }
+            self.top
+                .strip_prefix(&mount.source)
+                .is_ok_and(|rest| overlaps(&mount.destination.join(rest), directory))
+        })
     }
 
     /// Returns whether a container sees one of the files with which the layout starts.

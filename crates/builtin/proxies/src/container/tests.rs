@@ -38,7 +38,7 @@ async fn only_the_variables_that_names_use_are_asked_for() {
     let traefik = "http:\n  routers:\n    a:\n      \
                    rule: Host(`{{ env \"A\" }}.{{ env \"DOMAIN\" }}`, `b.{{ env \"DOMAIN\" }}`)\n    c:\n      \
                    rule: Host(`c.{{ env \"OTHER\" | default \"localhost\" }}`) \
-                   && Header(`X`, `{{ env \"KEY\" | default \"none\" }}`)\n  \
+                   && Header(`X`, `{{ env \"KEY\" | default \"none\" }}{{ env \"TOKEN\" }}`)\n  \
                    middlewares: {auth: {users: '{{ env \"SECRET\" }}'}}\n";
     for (product, home, file, text) in [
         (ProxyProduct::Caddy, "/etc/caddy", "Caddyfile", caddy),
@@ -233,7 +233,7 @@ async fn the_last_facts_apply_until_a_new_container_runs() {
 }
 
 #[test]
-fn facts_that_no_engine_confirms_end_after_a_day() {
+fn the_network_of_an_absent_container_ends_after_minutes_and_the_rest_after_a_day() {
     let lab = Lab::new(&[("Caddyfile", "")]);
     let path = lab.files.path("");
     let layout = Layout::detect(&path, None).unwrap().unwrap();
@@ -242,10 +242,113 @@ fn facts_that_no_engine_confirms_end_after_a_day() {
     let start = portolan_runtime::clock::now();
     tracker.follow(&EngineState::Listed(lab.listed(&[caddy])), &layout, start);
     let without = EngineState::Listed(lab.listed(&[]));
-    tracker.follow(&without, &layout, start + FACTS_LIFETIME);
-    assert_eq!(tracker.facts().network, NO_PORTS);
-    tracker.follow(&without, &layout, start + 2 * FACTS_LIFETIME);
-    assert_eq!(tracker.facts().network, ProxyNetwork::Host);
+    let hour = Duration::from_hours(1);
+    for (state, time, network, is_known) in [
+        (&EngineState::Unknown, hour, NO_PORTS, true),
+        (&without, 2 * hour, NO_PORTS, true),
+        (
+            &without,
+            2 * hour + REPLACEMENT_TIME,
+            ProxyNetwork::Host,
+            true,
+        ),
+        (&without, hour + FACTS_LIFETIME, ProxyNetwork::Host, false),
+    ] {
+        tracker.follow(state, &layout, start + time);
+        assert_eq!(tracker.facts().network, network, "{time:?}");
+        assert_eq!(tracker.facts().container.is_some(), is_known, "{time:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_second_caddy_does_not_take_the_place_of_the_one_with_the_main_file() {
+    let lab = Lab::new(&[
+        ("Caddyfile", "a.example.org {\n}\n"),
+        ("Caddyfile.tunnel", "b.example.org {\n}\n"),
+    ]);
+    let proxy = ProxyContainer {
+        network: ProxyNetwork::Own(vec![[192, 0, 2, 80].into()]),
+        ..lab.container(ProxyProduct::Caddy, &[("", "/etc/caddy")])
+    };
+    let tunnel = ProxyContainer {
+        configuration: Some("/conf/Caddyfile.tunnel".into()),
+        ..lab.container(ProxyProduct::Caddy, &[("", "/conf")])
+    };
+    let file_server = lab.container(ProxyProduct::Caddy, &[("../", "/srv")]);
+    lab.run(std::slice::from_ref(&file_server));
+    let mut reader = lab.reader();
+    scan(&mut reader).await;
+    assert_eq!(lab.network(&reader), ProxyNetwork::Unknown);
+
+    let all = [tunnel, file_server, proxy.clone()];
+    for containers in [&all[..], &all[..2]] {
+        lab.run(containers);
+        reader.request_search();
+        assert_eq!(scan(&mut reader).await, "a");
+        assert_eq!(lab.network(&reader), proxy.network);
+    }
+}
+
+#[tokio::test]
+async fn a_container_that_only_mounts_the_files_removes_no_variable() {
+    let lab = Lab::new(&[("Caddyfile", "a.{$DOMAIN} {\n}\n")]);
+    let unrecognized = |destination| ProxyContainer {
+        product: None,
+        ..lab.container(ProxyProduct::Caddy, &[("", destination)])
+    };
+    lab.set_variables("DOMAIN=example.org");
+    lab.run(&[unrecognized("/proxy")]);
+    let mut reader = lab.reader();
+    assert_eq!(scan(&mut reader).await, "a");
+    lab.set_variables("");
+    lab.run(&[unrecognized("/backup")]);
+    reader.request_search();
+    assert_eq!(scan(&mut reader).await, "a");
+}
+
+#[tokio::test]
+async fn an_import_that_no_readable_mount_has_is_looked_up_beside_the_main_file() {
+    let main = ("Caddyfile", "/etc/caddy/Caddyfile");
+    for mounts in [&[main][..], &[main, ("../volume", "/etc/caddy/sites")]] {
+        let lab = Lab::new(&[
+            ("Caddyfile", "import sites/*\n"),
+            ("sites/a", "a.example.org {\n}\n"),
+        ]);
+        lab.run(&[lab.container(ProxyProduct::Caddy, mounts)]);
+        let mut reader = lab.reader();
+        assert_eq!(scan(&mut reader).await, "a");
+        assert_eq!(lab.files.problems(), [""; 0]);
+    }
+}
+
+#[tokio::test]
+async fn the_facts_outlast_a_change_of_the_settings() {
+    let mut lab = Lab::new(&[("Caddyfile", "a.{$DOMAIN} {\n}\n")]);
+    lab.set_variables("DOMAIN=example.org");
+    lab.run(&[lab.container(ProxyProduct::Caddy, &[("", "/etc/caddy")])]);
+    let mut reader = lab.reader();
+    scan(&mut reader).await;
+    reader.save().await.unwrap();
+    lab.run(&[]);
+    lab.files.settings.domains = vec!["other.test".parse().unwrap()];
+    assert_eq!(scan(&mut lab.reader()).await, "a");
+
+    let mut without_store = ProxyReader::new(ReaderSettings {
+        containers: Some(lab.directory.clone()),
+        earlier_facts: reader.facts(),
+        ..lab.files.settings.reader_settings()
+    });
+    assert_eq!(scan(&mut without_store).await, "a");
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_names_are_incomplete_until_a_slow_engine_has_answered() {
+    let lab = Lab::new(&[("Caddyfile", "a.example.org {\n}\n")]);
+    let mut reader = lab.reader();
+    assert_eq!(scan(&mut reader).await, "a");
+    assert!(!reader.has_read_required());
+    lab.engine.publish(EngineState::Unknown);
+    assert!(reader.has_read_required());
 }
 
 impl Lab {

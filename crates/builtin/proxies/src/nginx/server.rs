@@ -26,7 +26,7 @@ pub(super) struct ServerBlock<'t> {
 }
 
 /// The maximum number of listeners that are kept for a server block. Any further ones count as unknown.
-const MAX_LISTENERS: usize = 64;
+const MAX_LISTENERS: usize = 16;
 
 impl ServerBlock<'_> {
     pub(super) fn add_listener(&mut self, listener: Listener) {

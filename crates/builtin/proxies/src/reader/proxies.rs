@@ -6,7 +6,7 @@ use std::time::Duration;
 use portolan_runtime::clock;
 use portolan_sites::{DirectoryChanges, PathRegistration, ProxyDirectory};
 
-use crate::container::{ProxyFacts, ProxyTracker};
+use crate::container::{FactsByPath, ProxyFacts, ProxyTracker};
 use crate::findings::OmissionCause;
 use crate::listing::DetectedRoot;
 use crate::tree::{ConfigRoot, SiteSearch};
@@ -31,13 +31,24 @@ struct Engines {
 const FIRST_ANSWER_WAIT: Duration = Duration::from_secs(2);
 
 impl RootProxies {
-    pub(super) fn new(directory: Option<ProxyDirectory>, roots: &[ConfigRoot]) -> Self {
+    pub(super) fn new(
+        directory: Option<ProxyDirectory>,
+        roots: &[ConfigRoot],
+        earlier: &FactsByPath,
+    ) -> Self {
         let paths: Vec<_> = roots
             .iter()
             .map(|root| root.absolute_path.clone())
             .collect();
+        let new_tracker = |root: &ConfigRoot| {
+            let mut tracker = ProxyTracker::new(root.absolute_path.clone());
+            if let Some(facts) = earlier.get(&root.path) {
+                tracker.restore(facts, clock::now());
+            }
+            tracker
+        };
         Self {
-            trackers: paths.iter().cloned().map(ProxyTracker::new).collect(),
+            trackers: roots.iter().map(new_tracker).collect(),
             engines: directory.map(|directory| Engines {
                 changes: directory.state_changes(),
                 _paths: directory.register_paths(paths),
@@ -54,24 +65,23 @@ impl RootProxies {
     /// Takes the facts that each path had before the start.
     pub(super) fn restore(&mut self, stored: &[ProxyFacts]) {
         for (tracker, facts) in self.trackers.iter_mut().zip(stored) {
-            if *facts != ProxyFacts::default() {
-                tracker.restore(facts.clone(), clock::now());
-            }
+            tracker.restore(facts, clock::now());
         }
     }
 
-    /// Waits briefly while an engine is about to describe a proxy of which nothing is known.
+    /// Returns whether an engine is about to describe a proxy of which nothing is known.
+    pub(super) fn awaits_engines(&self) -> bool {
+        self.engines.as_ref().is_some_and(|engines| {
+            let state = engines.directory.state();
+            self.trackers.iter().any(|tracker| tracker.awaits(&state))
+        })
+    }
+
+    /// Waits briefly for that description.
     pub(super) async fn wait_for_engines(&mut self) {
-        let Some(engines) = &mut self.engines else {
-            return;
-        };
         let answered = async {
-            loop {
-                let state = engines.directory.state();
-                if !self.trackers.iter().any(|tracker| tracker.awaits(&state)) {
-                    return;
-                }
-                engines.changes.changed().await;
+            while self.awaits_engines() {
+                self.wait_for_change().await;
             }
         };
         drop(tokio::time::timeout(FIRST_ANSWER_WAIT, answered).await);

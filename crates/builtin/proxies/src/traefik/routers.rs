@@ -252,10 +252,13 @@ impl<'g> TraefikRouterCollector<'g> {
     /// Parses a rule, and adds its names.
     fn collect_names(&mut self, router: &str, rule: &str, route: Route) -> RuleOutcome<'g> {
         self.rules.insert(rule.to_owned());
-        if let Some(gap) = self.gaps.first_in(rule) {
+        let parsed = RouterRule::parse(rule);
+        if let Some(gap) = self.gaps.first_in(rule)
+            && let Some(gap) = self.gap_in_names(gap, parsed.as_ref().ok())
+        {
             return RuleOutcome::Gap(gap);
         }
-        let rule = match RouterRule::parse(rule) {
+        let rule = match parsed {
             Ok(rule) => rule,
             Err(error) => return RuleOutcome::Errors(vec![error.into()]),
         };
@@ -274,6 +277,22 @@ impl<'g> TraefikRouterCollector<'g> {
                 .map(TraefikRouterError::Name)
                 .collect(),
         )
+    }
+
+    /// Returns the gap that keeps the names of a rule unknown, given its `first` one. A gap in another condition, such
+    /// as the value of a header, does not.
+    fn gap_in_names(
+        &self,
+        first: &'g UnresolvedValue,
+        rule: Option<&RouterRule>,
+    ) -> Option<&'g UnresolvedValue> {
+        let Some(rule) = rule else {
+            return Some(first);
+        };
+        rule.bad_names
+            .iter()
+            .find_map(|name| self.gaps.first_in(&name.text))
+            .or_else(|| rule.names.is_empty().then_some(first))
     }
 
     /// Counts a router whose rule has a `gap`.

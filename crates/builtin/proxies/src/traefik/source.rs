@@ -29,6 +29,7 @@ use super::{
     EXCLUDED, EXTENSIONS, MAX_FILE_SIZE, MAX_FILES, PLUGIN, TRAEFIK_FILE, TraefikExternals,
     TraefikMetrics,
 };
+use crate::container::FactsByPath;
 use crate::environment::process_variables;
 use crate::reader::ReaderSettings;
 use crate::site::Proxy;
@@ -177,6 +178,7 @@ impl TraefikExternals {
             variable_remedy: "Set the variable in the environment of this server or in an env_file.",
             domains: Vec::new(),
             containers: None,
+            earlier_facts: FactsByPath::new(),
             serves_every_rule: true,
             expects_sites: false,
             metrics: Some(metrics.clone()),
