@@ -16,9 +16,7 @@ pub enum LeftOutReason {
 impl fmt::Display for LeftOutReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::IdleWildcard => {
-                "the proxy passes on no request for the names below it, and serves no files for them"
-            }
+            Self::IdleWildcard => "the proxy serves no name below it that it does not list",
             Self::PlainHttpElsewhere => "the LAN reaches it neither by HTTPS nor at port 80",
             Self::UnpublishedPort => "the proxy's container publishes no port for it",
         })

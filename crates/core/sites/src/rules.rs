@@ -149,6 +149,11 @@ fn bound_addresses(entrances: &[Listener], host: &ProxyHost<'_>) -> Option<Vec<I
             _ => {}
         }
     }
+    // Without its port, we cannot tell which of the proxy's addresses are meant for a site.
+    let is_usual = |address: &IpAddr| host.usual.contains(address);
+    if entrances.iter().any(|entrance| entrance.port.is_none()) && addresses.iter().any(is_usual) {
+        addresses.retain(is_usual);
+    }
     addresses.sort_unstable();
     addresses.dedup();
     (!addresses.is_empty()).then_some(addresses)

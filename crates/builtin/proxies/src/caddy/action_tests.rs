@@ -59,6 +59,11 @@ async fn a_wildcard_that_picks_names_follows_its_fallback() {
         ("reverse_proxy other", "* a"),
         ("handle {\nwebdav\n}", "* a"),
         ("crowdsec", "a"),
+        (
+            "handle /robots.txt {\nfile_server\n}\nhandle {\nabort\n}",
+            "a",
+        ),
+        ("reverse_proxy /outpost.goauthentik.io/* authentik", "a"),
         ("route {\ncrowdsec\n}", "a"),
         ("handle {\nrate_limit\nabort\n}", "a"),
         ("@all host *.example.org\nfile_server @all", "* a"),

@@ -12,8 +12,8 @@ pub struct Matcher {
     pub(super) excluded_wildcards: Option<Arc<Vec<String>>>,
     /// Whether it selects hosts by an expression or a header.
     pub(super) has_host_expression: bool,
-    /// Whether it matches only the paths at which certificate authorities and clients look for metadata.
-    is_well_known: bool,
+    /// Whether it matches only paths that [make no site](is_auxiliary_path).
+    is_auxiliary: bool,
     /// Whether it has another condition, such as a path or a client address.
     is_conditional: bool,
     pub(super) paths: PathCondition,
@@ -83,8 +83,8 @@ impl Matcher {
                     .extend(wildcards(hosts));
             }
             ["path", "/*" | "*"] => self.paths = PathCondition::Any,
-            ["path", paths @ ..] if paths.iter().all(|path| path.starts_with("/.well-known/")) => {
-                self.is_well_known = true;
+            ["path", paths @ ..] if paths.iter().all(|path| is_auxiliary_path(path)) => {
+                self.is_auxiliary = true;
             }
             _ if Self::is_host_expression(words) => self.has_host_expression = true,
             _ => self.is_conditional = true,
@@ -112,7 +112,7 @@ impl Matcher {
         let is_selected = self.host_wildcards.as_deref().is_none_or(has_wildcard);
         if !is_selected
             || self.excluded_wildcards.as_deref().is_some_and(has_wildcard)
-            || self.is_well_known
+            || self.is_auxiliary
         {
             Coverage::None
         } else if self.is_conditional || self.has_host_expression {
@@ -121,6 +121,14 @@ impl Matcher {
             Coverage::All
         }
     }
+}
+
+/// Returns whether the first part of a path has a dot. Such paths are for robots, certificate authorities and login
+/// services, as `/robots.txt`, `/.well-known/*` and `/outpost.goauthentik.io/*` are, and every site shares them.
+fn is_auxiliary_path(path: &str) -> bool {
+    path.strip_prefix('/')
+        .and_then(|rest| rest.split('/').next())
+        .is_some_and(|first| first.contains('.') && !first.contains('*'))
 }
 
 fn wildcards(hosts: &[&str]) -> impl Iterator<Item = String> {

@@ -161,6 +161,11 @@ fn a_site_that_the_lan_cannot_reach_stays_public() {
             "",
             TAILNET,
         ),
+        (
+            bridge("192.168.1.10:443>443 100.101.102.103:443>8443"),
+            "",
+            LAN,
+        ),
         (own, "0.0.0.0:443s", "192.168.1.80"),
     ] {
         let case = Case {

@@ -7,6 +7,9 @@ use crate::explain::facts::{LeftOutFacts, QueryFacts};
 use crate::items::{AnswerCause, RecordProvenance};
 use crate::text::capitalize;
 
+const UNREACHABLE_ADVICE: &str = "If the site is behind a tunnel, change nothing. Otherwise let the \
+                                  LAN reach it by HTTPS or at port 80.";
+
 impl QueryFacts {
     /// Returns the cause, a description and the way to serve the queried name, which the site at `owner` matches.
     pub(super) fn describe_left_out(
@@ -36,13 +39,20 @@ impl QueryFacts {
             Some(domain) => format!("all names below {domain}, including the public ones,"),
             None => "this name".to_owned(),
         };
+        let is_unreachable = site.reason != LeftOutReason::IdleWildcard;
+        let mut sentences = Vec::new();
+        if is_unreachable {
+            sentences.push(UNREACHABLE_ADVICE.to_owned());
+        }
         if let Some(label) = &site.label {
             let who = owner.short();
-            return format!("To serve {names} anyway, add {name} to the label {label} of {who}.");
+            sentences.push(format!(
+                "To serve {names} anyway, add {name} to the label {label} of {who}."
+            ));
+            return sentences.join(" ");
         }
         let address = site.address.as_deref().unwrap_or("ADDRESS");
-        let mut sentences = Vec::new();
-        if site.reason != LeftOutReason::IdleWildcard && !owner.source_kind().is_workload {
+        if is_unreachable && !owner.source_kind().is_workload {
             sentences.push(format!(
                 "To serve all sites whatever their ports, set PROXY_ADDRESS={address}."
             ));
