@@ -149,9 +149,14 @@ fn keeps_neighbors_out(host: &HomeHost<'_>, internet: &FakeInternet) -> anyhow::
         }
     }
 
+    // The engine knows the parent of an image that it has built, but not of one that it has pulled or loaded.
     host.shell(
         "printf 'FROM portolan.invalid/portolan\\nLABEL coredns.host.name=bank.example.net\\n' \
          | docker build --tag pulled -
+         docker save --output pulled.tar pulled
+         docker rmi pulled
+         docker load --input pulled.tar
+         rm pulled.tar
          docker run -d --name pulled --no-healthcheck --entrypoint busybox pulled sleep 600",
     )?;
     host.await_answer("pulled.home.arpa", host.machine.address())?;
