@@ -69,7 +69,8 @@ fn a_site_is_added_fetched_from_the_other_host_and_removed() -> anyhow::Result<(
         start(host, proxy).context(proxy.name)?;
     }
     for (number, proxy) in PROXIES.iter().enumerate() {
-        let (host, other) = (&hosts[number], &hosts[1 - number]);
+        let host = &hosts[number];
+        let other = &hosts[1 - number];
         let name = format!("{}.example.org", proxy.name);
         host.shell(&format!(
             "(cd proxy\n{})\ndocker restart proxy",

@@ -73,7 +73,7 @@ impl ProxyPublisher {
         };
         match previous {
             Some(state) => publisher.publish(state.clone()),
-            // Nobody should wait for an engine that is probably on another host.
+            // Readers wait while the state is pending, and an engine on another host has no proxy for them.
             None if !config.shares_ports() => publisher.publish(EngineState::Unknown),
             None => {}
         }

@@ -4,8 +4,11 @@
 //! The sites should not get their public addresses meanwhile.
 //!
 //! A file is a [`RecoveryFile`] with an array of [`StoredSite`]s. `HASH` is the FNV-1a hash of the configured path,
-//! followed by the settings that complete names if there are any, in 16 hexadecimal digits. The facts about the proxy are in `HASH.proxy`,
-//! whose hash is that of the path alone. The server works without the files, so a failure to use them raises no problem.
+//! followed by the settings that complete names if there are any, in 16 hexadecimal digits.
+//!
+//! The facts about the proxy's container are in `recovery/HASH.proxy`. There, `HASH` covers only the path.
+//!
+//! The server works without these files, so it raises no problem if it cannot read or write them.
 
 use std::collections::BTreeMap;
 use std::hash::Hasher as _;
