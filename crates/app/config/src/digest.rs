@@ -8,7 +8,7 @@ use portolan_corefile::position::Located;
 use portolan_corefile::token::{RawServerBlock, Token};
 use portolan_docker_cluster::directive::ClusterSecret;
 use portolan_server::tsig;
-use sha2::{Digest as _, Sha512};
+use ring::digest::{Context, SHA512};
 
 use crate::directive::ServerBlock;
 
@@ -16,7 +16,7 @@ use crate::directive::ServerBlock;
 /// but the boundaries of lines and blocks do. Secrets are included, even those that come from
 /// outside the text.
 pub(crate) fn digest(raw: &[RawServerBlock], blocks: &[Located<ServerBlock>]) -> String {
-    let mut hash = ConfigHasher(Sha512::new());
+    let mut hash = ConfigHasher(Context::new(&SHA512));
     for block in raw {
         hash.mark(b'B');
         hash.words(&block.keys);
@@ -46,12 +46,12 @@ pub fn hash_secret(secret: impl Hash) -> u64 {
 }
 
 /// An incremental SHA-512 hasher for the words of a configuration.
-struct ConfigHasher(Sha512);
+struct ConfigHasher(Context);
 
 impl ConfigHasher {
     /// Hashes the marker byte `kind`, which delimits a structure such as a block or a line.
     fn mark(&mut self, kind: u8) {
-        self.0.update([kind]);
+        self.0.update(&[kind]);
     }
 
     /// Adds words, each prefixed with its length so that different sequences never produce the same
@@ -59,7 +59,7 @@ impl ConfigHasher {
     fn words<'t>(&mut self, tokens: impl IntoIterator<Item = &'t Token>) {
         for token in tokens {
             self.0.update(b"W");
-            self.0.update(token.text.len().to_be_bytes());
+            self.0.update(&token.text.len().to_be_bytes());
             self.0.update(token.text.as_bytes());
         }
     }
@@ -67,7 +67,7 @@ impl ConfigHasher {
     /// Adds a keyed hash of words that include a password.
     fn secret_words(&mut self, tokens: &[Token]) {
         let words: Vec<&str> = tokens.iter().map(|token| token.text.as_str()).collect();
-        self.0.update(PROCESS_KEY.hash_one(words).to_be_bytes());
+        self.0.update(&PROCESS_KEY.hash_one(words).to_be_bytes());
     }
 
     /// Adds keyed hashes of the secrets, which show that they changed without revealing them.
@@ -82,7 +82,7 @@ impl ConfigHasher {
             .collect();
         if secrets.iter().any(|list| !list.is_empty()) {
             self.mark(b'S');
-            self.0.update(PROCESS_KEY.hash_one(&secrets).to_be_bytes());
+            self.0.update(&PROCESS_KEY.hash_one(&secrets).to_be_bytes());
         }
 
         let hashes = blocks
@@ -91,7 +91,7 @@ impl ConfigHasher {
             .filter_map(|directive| directive.effects.secret_hash);
         for hash in hashes {
             self.mark(b'P');
-            self.0.update(hash.to_be_bytes());
+            self.0.update(&hash.to_be_bytes());
         }
 
         let keys = blocks
@@ -101,13 +101,13 @@ impl ConfigHasher {
         for key in keys {
             self.mark(b'K');
             self.0
-                .update(PROCESS_KEY.hash_one(&key.value).to_be_bytes());
+                .update(&PROCESS_KEY.hash_one(&key.value).to_be_bytes());
         }
     }
 
     /// Returns the digest in hexadecimal.
     fn finish(self) -> String {
-        HEXLOWER.encode(&self.0.finalize())
+        HEXLOWER.encode(self.0.finish().as_ref())
     }
 }
 

@@ -12,7 +12,6 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use parking_lot::Mutex;
-use sha2::{Digest as _, Sha256};
 use subtle::ConstantTimeEq as _;
 use thiserror::Error;
 use tokio::time::Instant;
@@ -411,7 +410,7 @@ pub(crate) fn new_login_id() -> String {
 /// Returns the form in which a login is stored. It does not reveal the cookie, and does not match
 /// once the password has changed.
 pub(crate) fn login_digest(id: &str, password_hash: &str) -> String {
-    URL_SAFE_NO_PAD.encode(Sha256::digest(format!("{password_hash} {id}")))
+    named_token::digest(format!("{password_hash} {id}").as_bytes())
 }
 
 impl fmt::Debug for AdminCredentials {

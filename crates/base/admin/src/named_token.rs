@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use sha2::{Digest as _, Sha256};
+use ring::digest::{self, SHA256};
 
 /// A token that was made in the console or with a command. The server knows only its digest.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,5 +46,5 @@ impl NamedToken {
 }
 
 pub(crate) fn digest(secret: &[u8]) -> String {
-    URL_SAFE_NO_PAD.encode(Sha256::digest(secret))
+    URL_SAFE_NO_PAD.encode(digest::digest(&SHA256, secret))
 }

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-use sha2::{Digest as _, Sha256};
+use ring::digest::{self, SHA256};
 use url::{Host, Position, Url};
 
 use crate::catalog::CATALOG;
@@ -153,8 +153,8 @@ impl ListUrl {
 
     /// Returns `length` hexadecimal digits that identify the whole URL.
     fn digest(&self, length: usize) -> String {
-        let digest = Sha256::digest(self.as_str());
-        digest
+        digest::digest(&SHA256, self.as_str().as_bytes())
+            .as_ref()
             .iter()
             .flat_map(|byte| [byte >> 4, byte & 0xf])
             .filter_map(|digit| char::from_digit(digit.into(), 16))

@@ -3,7 +3,9 @@
 use std::net::{Ipv4Addr, Ipv6Addr};
 use std::time::{Duration, UNIX_EPOCH};
 
-use data_encoding::{BASE32HEX_NOPAD, BASE64, HEXLOWER, HEXUPPER};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use data_encoding::{BASE32HEX_NOPAD, HEXLOWER, HEXUPPER};
 use portolan_proto::Rtype;
 
 use crate::fields::RdataFieldKind;
@@ -98,7 +100,7 @@ fn readable_word(field: RdataFieldKind, part: &[u8]) -> Option<String> {
         }
         RdataFieldKind::LongText => quoted(part),
         RdataFieldKind::Hex => HEXUPPER.encode(part),
-        RdataFieldKind::Base64 => BASE64.encode(part),
+        RdataFieldKind::Base64 => STANDARD.encode(part),
         RdataFieldKind::Salt if part == [0] => "-".to_owned(),
         RdataFieldKind::Salt => HEXUPPER.encode(part.get(1..)?),
         RdataFieldKind::Hash => BASE32HEX_NOPAD.encode(part.get(1..)?),
@@ -159,7 +161,7 @@ fn parameter(key: u16, value: &[u8]) -> Option<String> {
         }
         parameters::IPV4HINT => list(4, &|it| exact_word(RdataFieldKind::V4, it)),
         parameters::IPV6HINT => list(16, &|it| exact_word(RdataFieldKind::V6, it)),
-        parameters::ECH => Some(BASE64.encode(value)),
+        parameters::ECH => Some(STANDARD.encode(value)),
         _ => Some(quoted(value)),
     }
 }

@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use portolan_proto::{Class, Name, ReplyRecord, Rrset, RrsetRef, Rtype, Section};
-use sha2::{Digest as _, Sha256};
+use ring::digest::{Context, SHA256};
 
 use crate::dnssec::signer::ZoneSigner;
 use crate::key::NameSortKey;
@@ -317,11 +317,14 @@ fn count_and_digest(node: &ZoneNode) -> (usize, u64) {
 
 /// Computes the digest of one record.
 fn digest(owner: &[u8], record: &[u8]) -> u64 {
+    let mut hash = Context::new(&SHA256);
     // The length prefix separates the owner's key from the record.
-    let length = owner.len().to_be_bytes();
-    let hash = Sha256::new().chain_update(length).chain_update(owner);
-    let hash = hash.chain_update(record).finalize();
-    hash.first_chunk()
+    hash.update(&owner.len().to_be_bytes());
+    hash.update(owner);
+    hash.update(record);
+    hash.finish()
+        .as_ref()
+        .first_chunk()
         .map_or(0, |octets| u64::from_be_bytes(*octets))
 }
 

@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 
 use anyhow::ensure;
-use sha2::{Digest as _, Sha256};
+use ring::digest::{self, SHA256};
 
 use super::draft::CorefileDraft;
 use super::flags::ExternalDnsFlags;
@@ -124,8 +124,11 @@ fn new_owner(old: &str, affixes: &[String]) -> String {
     if affixes.is_empty() && owner == format!("portolan-{old}") && owner.len() <= MAX_OWNER_LENGTH {
         return owner;
     }
-    let digest = Sha256::digest(format!("{old}\n{}", affixes.join("\n")));
-    let hash = u32::from_be_bytes(digest.first_chunk().copied().unwrap_or_default());
+    let identity = format!("{old}\n{}", affixes.join("\n"));
+    let hash = digest::digest(&SHA256, identity.as_bytes())
+        .as_ref()
+        .first_chunk()
+        .map_or(0, |octets| u32::from_be_bytes(*octets));
     owner.truncate(MAX_OWNER_LENGTH - 9);
     format!("{owner}-{hash:08x}")
 }
