@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
+use portolan_file_watch::{Mount, read_mount_table};
 use portolan_problems::{Problem, ProblemKind, ProblemReporter};
 use tokio::sync::watch;
 
@@ -185,7 +186,9 @@ impl StateDirectory {
         self.0
             .problems
             .clear(STATE_DIRECTORY_UNUSABLE, &root.display().to_string());
-        if root == Path::new(SYSTEM_DIRECTORY) && is_in_container_layer(root, Path::new("/")) {
+        if root == Path::new(SYSTEM_DIRECTORY)
+            && is_in_container_layer(root, Path::new("/"), &read_mount_table())
+        {
             self.0.problems.raise(no_volume());
         }
         let subject = path.display().to_string();
@@ -227,14 +230,13 @@ pub(crate) fn create_writable(path: &Path) -> io::Result<()> {
 
 /// Returns whether `system` is the root of a Docker or Podman container, and `path` is on the same
 /// file system.
-fn is_in_container_layer(path: &Path, system: &Path) -> bool {
+fn is_in_container_layer(path: &Path, system: &Path, mount_table: &str) -> bool {
     let device = |path| fs::metadata(path).map(|it| it.dev()).ok();
     let mut markers = [".dockerenv", "run/.containerenv"].into_iter();
     // With some storage drivers, a volume is on the same device as the container.
-    let mounts = fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
-    let is_mounted = mounts
-        .lines()
-        .any(|line| line.split(' ').nth(4) == path.to_str());
+    let is_mounted = Mount::parse_table(mount_table)
+        .iter()
+        .any(|mount| mount.point == path);
     markers.any(|it| system.join(it).exists()) && device(path) == device(system) && !is_mounted
 }
 
@@ -290,10 +292,25 @@ mod tests {
     fn only_a_directory_on_the_root_of_a_container_is_in_its_layer() {
         let system = tempfile::tempdir().unwrap();
         let system = system.path();
-        assert!(!is_in_container_layer(system, system));
+        assert!(!is_in_container_layer(system, system, ""));
         fs::write(system.join(".dockerenv"), "").unwrap();
-        assert!(is_in_container_layer(system, system));
-        assert!(!is_in_container_layer(Path::new("/proc"), system));
+        assert!(is_in_container_layer(system, system, ""));
+        assert!(!is_in_container_layer(Path::new("/proc"), system, ""));
+    }
+
+    #[test]
+    fn a_volume_whose_mount_point_is_escaped_is_not_in_the_layer() {
+        let system = tempfile::tempdir().unwrap();
+        let system = system.path();
+        fs::write(system.join(".dockerenv"), "").unwrap();
+        let volume = system.join(r"my state\1");
+        fs::create_dir(&volume).unwrap();
+        let table = format!(
+            r"71 48 254:0 /volumes/state {}/my\040state\1341 rw - ext4 /dev/vda rw",
+            system.display()
+        );
+        assert!(is_in_container_layer(&volume, system, ""));
+        assert!(!is_in_container_layer(&volume, system, &table));
     }
 
     #[tokio::test]
