@@ -3,16 +3,10 @@
 //! DHCP assigns single addresses. The prefix of the link comes from router advertisements, and
 //! exists only as a route (RFC 5942 §4).
 
-use std::fs::File;
-use std::io::Read as _;
-use std::net::{IpAddr, Ipv6Addr};
-
-use ipnet::{IpNet, Ipv6Net};
+use ipnet::IpNet;
 
 use crate::HostInterfaceAddress;
-
-/// The kernel's IPv6 routes in this thread's network namespace.
-const IPV6_ROUTES: &str = "/proc/thread-self/net/ipv6_route";
+use crate::routes::{self, Route};
 
 /// The number of octets that are read from the table, which is enough for 1,700 routes. It is read
 /// every second, and a router may have far more.
@@ -22,38 +16,21 @@ const MAX_TABLE_SIZE: u64 = 256 << 10;
 /// does not say who the neighbors are.
 const MIN_PREFIX_LENGTH: u8 = 48;
 
-/// The flags of a route that leads through a gateway or nowhere: `RTF_GATEWAY` and `RTF_REJECT`.
-const OFF_LINK_FLAGS: u32 = 0x0002 | 0x0200;
-
-/// A route to a prefix whose hosts are reached directly.
-struct OnLinkRoute<'a> {
-    prefix: Ipv6Net,
-    interface: &'a str,
-}
-
 /// Gives each single IPv6 address on a LAN the prefix length of its link.
 pub(crate) fn add_prefixes(addresses: &mut [HostInterfaceAddress]) {
-    if !addresses.iter().any(lacks_prefix) {
-        return;
-    }
-    let mut table = String::new();
-    let read = File::open(IPV6_ROUTES)
-        .and_then(|file| file.take(MAX_TABLE_SIZE).read_to_string(&mut table));
-    if read.is_ok() {
-        add_prefixes_from(&table, addresses);
+    if addresses.iter().any(lacks_prefix) {
+        add_prefixes_from(&routes::read_ipv6(MAX_TABLE_SIZE), addresses);
     }
 }
 
-fn add_prefixes_from(table: &str, addresses: &mut [HostInterfaceAddress]) {
-    let routes: Vec<_> = table.lines().filter_map(parse_route).collect();
+fn add_prefixes_from(routes: &[Route], addresses: &mut [HostInterfaceAddress]) {
     for own in addresses.iter_mut().filter(|own| lacks_prefix(own)) {
-        let IpAddr::V6(address) = own.address else {
-            continue;
-        };
         let length = routes
             .iter()
-            .filter(|route| route.interface == own.interface && route.prefix.contains(&address))
-            .map(|route| route.prefix.prefix_len())
+            .filter(|route| route.is_on_link() && route.interface == own.interface)
+            .filter(|route| route.destination.contains(&own.address))
+            .map(|route| route.destination.prefix_len())
+            .filter(|length| (MIN_PREFIX_LENGTH..128).contains(length))
             .max();
         if let Some(length) = length {
             own.network = IpNet::new_assert(own.address, length);
@@ -65,28 +42,10 @@ fn lacks_prefix(own: &HostInterfaceAddress) -> bool {
     own.network.prefix_len() == 128 && own.has_neighbors && !own.is_tunnel
 }
 
-/// Parses a line of the table, and returns `None` unless it is for the prefix of a link. The fields
-/// are the destination and the source with their lengths, the gateway, the metric, two counters,
-/// the flags and the interface. Numbers are hexadecimal.
-fn parse_route(line: &str) -> Option<OnLinkRoute<'_>> {
-    let fields: Vec<_> = line.split_whitespace().collect();
-    let [destination, length, _, _, _, _, _, _, flags, interface] = fields[..] else {
-        return None;
-    };
-    let destination = Ipv6Addr::from(u128::from_str_radix(destination, 16).ok()?);
-    let length = u8::from_str_radix(length, 16).ok()?;
-    let flags = u32::from_str_radix(flags, 16).ok()?;
-    if flags & OFF_LINK_FLAGS != 0 || !(MIN_PREFIX_LENGTH..128).contains(&length) {
-        return None;
-    }
-    Some(OnLinkRoute {
-        prefix: Ipv6Net::new(destination, length).ok()?,
-        interface,
-    })
-}
-
 #[cfg(test)]
 mod tests {
+    use ipnet::Ipv6Net;
+
     use super::*;
 
     const ON_LINK: u32 = 0x0004_0001;
@@ -108,7 +67,7 @@ mod tests {
             (route("::/0", ON_LINK, "eth0"), 128),
         ] {
             let mut addresses = [address("2001:db8:1::10/128")];
-            add_prefixes_from(&table, &mut addresses);
+            add_prefixes_from(&parse(&table), &mut addresses);
             let expected = address(&format!("2001:db8:1::10/{expected}"));
             assert_eq!(addresses, [expected], "{table}");
         }
@@ -122,8 +81,13 @@ mod tests {
         };
         let before = [tunnel, address("2001:db8:1::11/112")];
         let mut addresses = before.clone();
-        add_prefixes_from(&route("2001:db8:1::/64", ON_LINK, "eth0"), &mut addresses);
+        let table = route("2001:db8:1::/64", ON_LINK, "eth0");
+        add_prefixes_from(&parse(&table), &mut addresses);
         assert_eq!(addresses, before);
+    }
+
+    fn parse(table: &str) -> Vec<Route> {
+        table.lines().filter_map(Route::parse_ipv6).collect()
     }
 
     fn address(network: &str) -> HostInterfaceAddress {

@@ -1,13 +1,13 @@
 //! Reads this host's addresses and routes from the kernel.
 
-use std::collections::BTreeSet;
+use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
-use std::{fs, io};
 
 use nix::net::if_::{if_nameindex, if_nametoindex};
 
 use crate::address::{HostInterfaceAddress, interfaces, is_reachable};
 use crate::netlink::{NetlinkSocket, find_attribute};
+use crate::routes;
 
 /// A snapshot of this host's addresses.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -34,9 +34,6 @@ const ROUTE_PROBES: [[IpAddr; 2]; 2] = [
         IpAddr::V6(Ipv6Addr::new(0x2620, 0xfe, 0, 0, 0, 0, 0, 0xfe)),
     ],
 ];
-
-/// The kernel's main table of IPv4 routes in this thread's network namespace.
-const MAIN_ROUTES: &str = "/proc/thread-self/net/route";
 
 /// The netlink message type that requests interface information (rtnetlink(7)).
 const RTM_GETLINK: u16 = 18;
@@ -84,7 +81,7 @@ impl HostAddressSnapshot {
             .filter_map(|it| host.find(*it))
             .any(|it| it.is_tunnel)
         {
-            host.uplinks = parse_uplinks(&fs::read_to_string(MAIN_ROUTES).unwrap_or_default());
+            host.uplinks = routes::uplinks(routes::read_ipv4());
         }
         host
     }
@@ -162,25 +159,6 @@ pub fn has_docker_port(interface: &str) -> bool {
 fn is_docker_port_name(name: &[u8]) -> bool {
     name.strip_prefix(b"veth")
         .is_some_and(|id| id.len() == 7 && id.iter().all(u8::is_ascii_hexdigit))
-}
-
-/// Parses the kernel's table of routes and returns the interfaces of the default routes. Each line
-/// contains the interface and the destination, and has the metric and the mask in fields 7 and 8.
-pub(crate) fn parse_uplinks(routes: &str) -> Vec<String> {
-    let parse_line = |line: &str| {
-        let fields: Vec<_> = line.split_whitespace().collect();
-        match fields[..] {
-            [interface, "00000000", _, _, _, _, metric, "00000000", ..] => {
-                Some((metric.parse::<u32>().ok()?, interface.to_owned()))
-            }
-            _ => None,
-        }
-    };
-    let uplinks: BTreeSet<_> = routes.lines().filter_map(parse_line).collect();
-    uplinks
-        .into_iter()
-        .map(|(_, interface)| interface)
-        .collect()
 }
 
 /// Returns the source address that the kernel would use for packets to `probe`.

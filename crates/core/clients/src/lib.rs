@@ -22,7 +22,7 @@
 //! | `table` | The known addresses and the decisions about their names, without I/O |
 //! | `tracker`, `task` | The background work that fills the table |
 //! | `held` | The queries that wait for a MAC address |
-//! | `links`, `neighbors`, `routes`, `reverse` | The kernel's tables, and PTR lookups |
+//! | `links`, `neighbors`, `reverse` | The kernel's tables, and PTR lookups |
 //! | `sightings` | The first and the last query of each device, at any member |
 //! | `restricted`, `problems` | Signs that restrictions miss their devices, and the problems |
 
@@ -46,7 +46,6 @@ mod problems;
 mod restricted;
 mod reverse;
 mod roles;
-mod routes;
 mod sightings;
 mod snapshot;
 mod table;

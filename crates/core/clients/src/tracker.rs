@@ -22,7 +22,7 @@ use crate::snapshot::ClientSnapshot;
 use crate::table::address::UpstreamReverseResult;
 use crate::table::naming::ClientNaming;
 use crate::table::{ClientTable, HostNetworkState};
-use crate::{neighbors, problems, routes};
+use crate::{neighbors, problems};
 
 /// The parts of a running configuration from which clients get their names.
 #[derive(Debug)]
@@ -284,7 +284,7 @@ fn read_host(name: &str) -> HostNetworkState {
     HostNetworkState {
         name: ClientName::of_host(name),
         addresses: interfaces.iter().map(|it| it.address).collect(),
-        gateways: routes::default_gateways(),
+        gateways: portolan_host_network::default_gateways(),
         links: Arc::new(HostLinks::new(&interfaces)),
     }
 }

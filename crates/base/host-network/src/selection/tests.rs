@@ -75,15 +75,6 @@ fn the_lan_address_wins_whether_the_vpn_starts_before_or_after_it() {
 }
 
 #[test]
-fn default_routes_are_ordered_by_their_metric() {
-    let routes = "Iface Destination Gateway Flags RefCnt Use Metric Mask MTU Window IRTT\n\
-                  tun0 00000000 0100080A 0003 0 0 0 00000080 0 0 0\n\
-                  wlan0 00000000 0101A8C0 0003 0 0 600 00000000 0 0 0\n\
-                  eth0 00000000 0101A8C0 0003 0 0 100 00000000 0 0 0\n";
-    assert_eq!(system::parse_uplinks(routes), ["eth0", "wlan0"]);
-}
-
-#[test]
 fn another_interface_takes_over_once_the_address_is_gone_for_a_while() {
     let mut world = SimulatedHost::default();
     assert_eq!(
