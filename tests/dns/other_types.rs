@@ -27,7 +27,7 @@ fn containers_hosts_and_custom_records_follow_one_rule() -> anyhow::Result<()> {
         "hosts {{\n192.0.2.10 {}\n{PROPERTIES}\n}}",
         NAMES.join(" ")
     ))?;
-    let custom = start("custom-records {\nfallthrough_unsupported\n}")?;
+    let custom = start("custom-records")?;
     let at = format!("--at=portolan/{}", custom.ports.dns);
     for name in NAMES {
         run_with_input(&["record", "set", name, "A", "192.0.2.10", &at], &[], "")?

@@ -126,7 +126,7 @@ fn another_type_of_a_custom_name_never_gets_nxdomain() -> anyhow::Result<()> {
             .send()
     })?;
     let directives = format!(
-        "custom-records {{;fallthrough_unsupported;}};blocklist {{;block_response nxdomain;deny example.com;}};forward example.net {}",
+        "custom-records;blocklist {{;block_response nxdomain;deny example.com;}};forward example.net {}",
         denying.addr()
     );
     let site = FilteringServer::start(&directives, &[])?;

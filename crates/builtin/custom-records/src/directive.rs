@@ -19,10 +19,8 @@ pub struct CustomRecordsSettings {
 pub const PLUGIN: &str = "custom-records";
 
 /// The syntax of the directive.
-pub const FORM: DirectiveSyntax = DirectiveSyntax::new(PLUGIN).properties(&[
-    PropertySyntax::flag("fallthrough_unsupported"),
-    PropertySyntax::zones("localise_queries [NETWORK...]").single(),
-]);
+pub const FORM: DirectiveSyntax = DirectiveSyntax::new(PLUGIN)
+    .properties(&[PropertySyntax::zones("localise_queries [NETWORK...]").single()]);
 
 /// Parses the directives of a server block, as if they were one.
 pub fn setup(
@@ -37,7 +35,11 @@ pub fn setup(
     scope.merged_properties(written, |words, _| {
         match words.current().text.as_str() {
             // The other types of a public name are always passed on.
-            "fallthrough_unsupported" => {}
+            "fallthrough_unsupported" => {
+                return Err(
+                    words.error("'fallthrough_unsupported' has no effect here: delete this line")
+                );
+            }
             "localise_queries" => settings.localise_queries = Some(networks(words)?),
             _ => return Err(words.unknown_property()),
         }

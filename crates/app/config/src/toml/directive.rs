@@ -11,6 +11,9 @@ use toml::de::{DeTable, DeValue};
 
 use crate::toml::source::{TomlNode, TomlSource};
 
+/// The keys that a released version accepted and that can simply be deleted, with their directives.
+const REMOVED_KEYS: [(&str, &str); 1] = [("custom-records", "fallthrough-unsupported")];
+
 /// A builder that translates a TOML table into a Corefile directive.
 struct DirectiveBuilder<'d, 's, 'a> {
     table: &'d DeTable<'d>,
@@ -25,7 +28,16 @@ pub(super) fn translate<'d>(
     offset: usize,
     source: &mut TomlSource<'_>,
 ) -> RawDirective {
-    check_keys(&keys(form), table, source);
+    let mut current = table.clone();
+    for (directive, name) in REMOVED_KEYS {
+        if directive == form.name()
+            && let Some((key, _)) = current.remove_entry(name)
+        {
+            let message = format!("`{name}` has no effect in {directive}: delete it");
+            source.error(key.span().start, message);
+        }
+    }
+    check_keys(&keys(form), &current, source);
     let name = source.word(form.name(), offset);
     let mut draft = DirectiveBuilder {
         table,

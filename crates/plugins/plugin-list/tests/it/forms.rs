@@ -90,6 +90,27 @@ fn key_and_value_errors_are_reported_at_once() {
 }
 
 #[test]
+fn custom_records_says_to_delete_fallthrough_unsupported_in_both_formats() {
+    assert_refused(
+        ". {\n custom-records {\n fallthrough_unsupported\n }\n}",
+        &[
+            ":3",
+            "'fallthrough_unsupported' has no effect here: delete this line",
+        ],
+    );
+    for value in [true, false] {
+        let text = format!(
+            "[[server]]\nzones = \".\"\n[server.custom-records]\nfallthrough-unsupported = {value}\n"
+        );
+        assert_eq!(
+            messages(&text),
+            "a.toml:4:1 - Error during parsing: `fallthrough-unsupported` has no effect in \
+             custom-records: delete it\n"
+        );
+    }
+}
+
+#[test]
 fn the_suggested_shapes_are_accepted() {
     let text = "[[server]]\nzones = \".\"\nlog = [{}]\ncache = { ttl = 300 }\n\
                 health = { address = \":8080\" }\n\
