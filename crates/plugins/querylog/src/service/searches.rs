@@ -50,9 +50,6 @@ pub struct HistoryFollower {
 
 const SEARCH_TOPIC: &str = "querylog.search";
 
-/// The topic under which version 0.2.0 sends a search with an end.
-const RANGE_TOPIC: &str = "querylog.search-range";
-
 /// The maximum number of entries, names or clients that one member returns.
 pub(crate) const MAX_RESULTS: usize = 1_000;
 
@@ -134,13 +131,13 @@ impl QueryHistoryService {
 
     pub(super) fn answer_member_searches(&self, is_enabled: bool) {
         let members = &self.0.handles.members;
-        for topic in [SEARCH_TOPIC, RANGE_TOPIC] {
-            if is_enabled {
-                let service = self.clone();
-                members.register(topic, move |request| service.clone().answer_search(request));
-            } else {
-                members.unregister(topic);
-            }
+        if is_enabled {
+            let service = self.clone();
+            members.register(SEARCH_TOPIC, move |request| {
+                service.clone().answer_search(request)
+            });
+        } else {
+            members.unregister(SEARCH_TOPIC);
         }
     }
 
