@@ -214,11 +214,7 @@ fn name(text: &str) -> Name {
 }
 
 fn address(owner: Name, number: u32) -> RecordRow {
-    RecordRow {
-        owner,
-        rdata: Rdata::A(Ipv4Addr::from(0x0a00_0000 + number)),
-        ttl: 60,
-    }
+    RecordRow::new(owner, Rdata::A(Ipv4Addr::from(0x0a00_0000 + number)), 60)
 }
 
 fn is_answer(found: &LayerLookupResult<'_>) -> bool {

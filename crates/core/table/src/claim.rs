@@ -7,11 +7,11 @@
 use portolan_proto::{Name, Rdata};
 use smallvec::SmallVec;
 
-use crate::TableLayerId;
 use crate::packed::PackedRow;
-use crate::row::{DOWN, HELD, HoldReason, STANDBY, hold_reason, seconds};
+use crate::row_marks::RowMarks;
 use crate::row_type::StoredRecordType;
 use crate::shard::{ShardEntryKind, ShardEntrySlice, ShardRecordProvenance, ShardView};
+use crate::{HoldReason, RowStanding, TableLayerId};
 
 /// One record of a name together with the source that provides it, also called a claim. Claims are
 /// ordered by table layer and value.
@@ -23,7 +23,8 @@ pub(crate) struct SourcedRecord<'a> {
     pub(crate) value: &'a [u8],
     /// The source's number in the `RecordSourceRegistry`.
     pub(crate) source: u32,
-    /// The TTL from the source, with the standby, down and held flags in its highest bits.
+    pub(crate) marks: RowMarks,
+    /// The TTL from the source.
     pub(crate) ttl: u32,
     /// Whether this is the PTR record that its source lists first for the name.
     pub(crate) is_first_pointer: bool,
@@ -44,9 +45,9 @@ pub enum RecordPriority {
     Active,
     /// The row was active when its source went away.
     Held,
-    /// The row is held for an engine that is away. That hold has no end, so the container may have
+    /// The row is held for a source that is away. That hold has no end, so the item may have
     /// moved long ago.
-    EngineAway,
+    SourceAway,
     /// The row fails its health check.
     Down,
     /// The row's container is not running.
@@ -61,7 +62,7 @@ impl RecordPriority {
         match hold {
             _ if is_standby => Self::Standby,
             None => Self::Active,
-            Some(HoldReason::EngineAway) => Self::EngineAway,
+            Some(HoldReason::SourceAway) => Self::SourceAway,
             Some(_) => Self::Held,
         }
     }
@@ -72,7 +73,7 @@ impl RecordPriority {
         let all = [
             Self::Active,
             Self::Held,
-            Self::EngineAway,
+            Self::SourceAway,
             Self::Down,
             Self::Standby,
         ];
@@ -95,25 +96,18 @@ impl<'a> SourcedRecord<'a> {
         }
     }
 
-    /// Returns the row's priority, derived from the flags in its TTL.
     pub(crate) fn rank(&self) -> RecordPriority {
-        if self.ttl & STANDBY == 0 {
-            RecordPriority::Active
-        } else if self.kind == StoredRecordType::A && self.value == [0; 4] {
-            RecordPriority::Placeholder
-        } else if self.ttl & DOWN != 0 {
-            RecordPriority::Down
-        } else {
-            RecordPriority::of(
-                self.ttl & HELD == 0,
-                hold_reason(self.ttl).or(Some(HoldReason::Stopped)),
-            )
+        let state = self.marks.state;
+        let priority = match state.standing {
+            RowStanding::Active => RecordPriority::of(false, state.hold),
+            RowStanding::Standby => RecordPriority::Standby,
+            RowStanding::Down => RecordPriority::Down,
+        };
+        let is_unspecified = self.kind == StoredRecordType::A && self.value == [0; 4];
+        if is_unspecified && priority != RecordPriority::Active {
+            return RecordPriority::Placeholder;
         }
-    }
-
-    /// Returns the TTL in seconds, without the flag bits.
-    pub(crate) fn seconds(&self) -> u32 {
-        seconds(self.ttl)
+        priority
     }
 
     /// Appends the encoded record and its source number to `out`.
@@ -121,6 +115,7 @@ impl<'a> SourcedRecord<'a> {
         out.extend_from_slice(&self.layer.0.to_le_bytes());
         out.push(self.kind.octet() | (FIRST_POINTER * u8::from(self.is_first_pointer)));
         out.extend_from_slice(&self.source.to_le_bytes());
+        out.push(self.marks.octet());
         out.extend_from_slice(&self.ttl.to_le_bytes());
         out.push(u8::try_from(self.value.len()).expect("an address or a name is short"));
         out.extend_from_slice(self.value);
@@ -128,14 +123,15 @@ impl<'a> SourcedRecord<'a> {
 
     /// Decodes the first record with its source, and returns it with the remaining octets.
     fn split(octets: &'a [u8]) -> Option<(Self, &'a [u8])> {
-        let (fixed, rest) = octets.split_first_chunk::<12>()?;
-        let [l0, l1, kind, s0, s1, s2, s3, t0, t1, t2, t3, length] = *fixed;
+        let (fixed, rest) = octets.split_first_chunk::<13>()?;
+        let [l0, l1, kind, s0, s1, s2, s3, marks, t0, t1, t2, t3, length] = *fixed;
         let (value, rest) = rest.split_at_checked(usize::from(length))?;
         let claim = Self {
             layer: TableLayerId(u16::from_le_bytes([l0, l1])),
             kind: StoredRecordType::read(kind & !FIRST_POINTER)?,
             value,
             source: u32::from_le_bytes([s0, s1, s2, s3]),
+            marks: RowMarks::read(marks),
             ttl: u32::from_le_bytes([t0, t1, t2, t3]),
             is_first_pointer: kind & FIRST_POINTER != 0,
         };
@@ -176,6 +172,7 @@ fn implied_claims(run: ShardEntrySlice<'_>, source: u32) -> SourcedRecords<'_> {
                     kind,
                     value,
                     source,
+                    marks: RowMarks::default(),
                     ttl: entry.rrset.ttl(),
                     is_first_pointer: kind == StoredRecordType::Ptr && index == 0,
                 })
@@ -226,6 +223,7 @@ pub(crate) fn claims_of<'a>(
         kind: row.kind,
         value: row.value,
         source,
+        marks: row.marks,
         ttl: row.ttl,
         is_first_pointer: first_pointer == Some(position),
     })

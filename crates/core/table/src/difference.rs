@@ -100,10 +100,12 @@ mod tests {
             builder.add_layer(TableLayerId(layer), TableLayerOptions::default());
         }
         let mut set_rows = |layer, source: &str, rows: &[(&str, u8)]| {
-            let rows = rows.iter().map(|(owner, last)| RecordRow {
-                owner: owner.parse().unwrap(),
-                rdata: Rdata::A([192, 0, 2, *last].into()),
-                ttl: 60,
+            let rows = rows.iter().map(|(owner, last)| {
+                RecordRow::new(
+                    owner.parse().unwrap(),
+                    Rdata::A([192, 0, 2, *last].into()),
+                    60,
+                )
             });
             builder.apply(SourceRecordsUpdate {
                 layer: TableLayerId(layer),

@@ -42,6 +42,8 @@ pub enum HiddenRecordReason {
     Down,
     /// The row is a placeholder that keeps a name without an address in existence.
     NoAddress,
+    /// The row belongs to a site without TLS, and another source has the name as a site with TLS.
+    WithoutTls,
 }
 
 impl fmt::Display for HiddenRecordReason {
@@ -54,6 +56,7 @@ impl fmt::Display for HiddenRecordReason {
             Self::Held => "its source is away, and another source has the name",
             Self::Down => "its health check fails",
             Self::NoAddress => "it currently has no address",
+            Self::WithoutTls => "its site has no TLS, and another site with the name has",
             Self::RrsetFull => "too many values",
             Self::Standby => "on standby, and another source has the name",
         })

@@ -129,17 +129,17 @@ impl RecordFeedState {
     fn replace_rows(&mut self, change: &SourceRecordsUpdate) {
         let source = &change.source;
         let is_withdrawn = change.rows.is_empty();
-        let had_rows = if is_withdrawn {
-            self.rows.remove(source).is_some()
-        } else {
+        // Both maps get the source as a new key, because its facts may have changed.
+        let had_rows = self.rows.remove(source).is_some();
+        if !is_withdrawn {
             let rows = change.rows.as_slice().into();
-            self.rows.insert(source.clone(), rows).is_some()
-        };
+            self.rows.insert(source.clone(), rows);
+        }
         for PendingFeedChanges { sources, .. } in self.pending.values_mut() {
             // If the source was not pending, the subscriber has seen its previous state.
-            let is_known = *sources.entry(source.clone()).or_insert(had_rows);
-            if is_withdrawn && !is_known {
-                sources.remove(source);
+            let is_known = sources.remove(source).unwrap_or(had_rows);
+            if is_known || !is_withdrawn {
+                sources.insert(source.clone(), is_known);
             }
         }
     }

@@ -6,14 +6,14 @@
 use std::cmp::Ordering;
 use std::hash::{Hash, Hasher};
 
-use crate::LocalSource;
+use crate::{HoldReason, ItemLink, LocalSource};
 
 /// A kind of source, such as a hosts file or a container. Kinds are equal if their words are.
 #[derive(Debug)]
 pub struct SourceKind {
     /// Its word in the API, such as `hosts`.
     pub word: &'static str,
-    /// The words before the name of a source in logs and in messages to other members, such as "hosts file".
+    /// The words before the name of a source in logs, such as "hosts file".
     pub label: &'static str,
     /// The noun for what defines one name, such as "line".
     pub noun: &'static str,
@@ -25,12 +25,14 @@ pub struct SourceKind {
     pub reach: RequiredReach,
     /// The kind of group in which its sources are listed and counted.
     pub group: &'static SourceGroupKind,
-    /// Names a source in logs and in messages to other members, who recognize its kind by the label.
+    /// Names a source in logs. Members of release 0.3.0 read the kind and the details from this text.
     pub title: fn(&LocalSource) -> String,
     /// Returns the fields with which the API describes a source.
     pub details: fn(&LocalSource) -> SourceDetails,
     /// Names a source in a sentence, [with its host](SourceDetails::with_host) if other members may have it.
     pub phrase: fn(&SourceDetails) -> String,
+    /// Explains why the names of a source on the given host are held.
+    pub hold: fn(HoldReason, &str) -> HoldWords,
 }
 
 /// How far queries must get for a name to be of use.
@@ -70,24 +72,29 @@ pub struct SourceDetails {
     pub line: Option<usize>,
     /// The router of a reverse proxy that defines the record.
     pub router: Option<String>,
-    /// The port at which a reverse proxy serves the name to browsers.
-    pub site_port: Option<SitePort>,
+    /// The machine on which it runs, if that is not its host.
+    pub place: Option<String>,
+    /// The web page to which it leads.
+    pub link: Option<ItemLink>,
     /// The author of the last change.
     pub author: Option<String>,
     /// The host or cluster that has the source, unless it is this host.
     pub host: Option<String>,
 }
 
-/// The port of a web site.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct SitePort {
-    /// The number of the port.
-    pub number: u16,
-    /// Whether it has TLS.
-    pub is_https: bool,
+/// The sentences about a hold.
+#[derive(Debug)]
+pub struct HoldWords {
+    /// Says why the names are held. For a member that is down, the caller adds for how long.
+    pub cause: String,
+    /// The advice for a hold that lasts too long.
+    pub remedy: String,
 }
 
 impl SourceKind {
+    /// The word of containers, about whose names the cluster knows more than about others.
+    pub const CONTAINER_WORD: &str = "container";
+
     /// A file with one entry on each line. Other kinds start from this one, and replace what differs.
     pub const FILE: Self = Self {
         word: "file",
@@ -103,6 +110,23 @@ impl SourceKind {
             ..SourceDetails::default()
         },
         phrase: |details| details.with_host(details.line_of_file()),
+        hold: HoldWords::usual,
+    };
+
+    /// An item that a server lists, with a name, an ID and a place. Other kinds start from this one too.
+    pub const ITEM: Self = Self {
+        word: "item",
+        label: "item",
+        noun: "item",
+        edit_hint: "Edit it at its source",
+        details: |item| SourceDetails {
+            name: Some(item.name.to_string()),
+            id: (!item.id.is_empty()).then(|| item.id.to_string()),
+            place: item.facts().place.as_ref().map(ToString::to_string),
+            ..SourceDetails::default()
+        },
+        phrase: |item| item.with_host(item.name().to_owned()),
+        ..Self::FILE
     };
 
     /// The configuration file itself.
@@ -141,6 +165,39 @@ impl SourceGroupKind {
 
     /// The name of the only group of the kind [`CONFIG`](Self::CONFIG).
     pub const CONFIG_NAME: &str = "the configuration";
+}
+
+impl HoldWords {
+    /// Returns the words that fit any kind of source. A kind replaces those for which it has better ones.
+    pub fn usual(reason: HoldReason, host: &str) -> Self {
+        match reason {
+            HoldReason::Stopped | HoldReason::Replacement => Self {
+                cause: "It has stopped. Its names are held for a while, in case it returns."
+                    .to_owned(),
+                remedy: format!("If it should be running, check it on {host}."),
+            },
+            HoldReason::Removed => Self {
+                cause: "It has just been removed. Its names are held for a few seconds, in case \
+                        it returns."
+                    .to_owned(),
+                remedy: format!("If it should stay, check its source on {host}."),
+            },
+            HoldReason::SourceAway => Self {
+                cause: format!(
+                    "Portolan on {host} cannot read its source. The last known names are held \
+                     until it can."
+                ),
+                remedy: format!("For the cause, run portolan status on {host}."),
+            },
+            HoldReason::MemberDown => Self {
+                cause: format!(
+                    "Portolan on {host} cannot be reached, or has not read its sources since it \
+                     restarted."
+                ),
+                remedy: format!("Check that Portolan is running on {host}."),
+            },
+        }
+    }
 }
 
 impl SourceDetails {

@@ -21,6 +21,7 @@ mod desired;
 mod difference;
 mod election;
 mod explain;
+mod facts;
 mod feed;
 mod history;
 mod kind;
@@ -31,6 +32,7 @@ mod merge;
 mod origin;
 mod packed;
 mod row;
+mod row_marks;
 mod row_type;
 mod shard;
 mod snapshot;
@@ -50,19 +52,20 @@ pub use desired::{
 };
 pub use election::{PeerPublishState, PublishJobLeader, PublishJobOffers, PublisherElection};
 pub use explain::{HiddenRecordReason, RecordServingStatus};
+pub use facts::{ItemFacts, ItemLink, ItemPlace, ItemState, PageUrl, SitePort};
 pub use feed::{RecordChangeFeed, RecordFeedSubscription};
 pub use history::{EarlierNames, NameHistory};
-pub use kind::{RequiredReach, SitePort, SourceDetails, SourceGroupKind, SourceKind};
+pub use kind::{HoldWords, RequiredReach, SourceDetails, SourceGroupKind, SourceKind};
 pub use listing::{ListedNameRecords, TableRecordListing};
 pub use load::{LoadPolicy, LoadState, SourceLoad, all_named};
 pub use lookup::{LayerLookupResult, MAX_CHAIN, WildcardMatch, is_public_rrset};
 pub use merge::MAX_VALUES;
-pub use origin::{OriginWorkload, SourceOrigin};
+pub use origin::{OriginItem, SourceOrigin};
 pub use row::{
-    HoldReason, RecordChangeBatch, RecordRow, SourceRecordsUpdate, TableLayerId, TableLayerOptions,
-    WildcardDepth,
+    HoldReason, RecordChangeBatch, RecordRow, RowStanding, RowState, Sharing, SourceRecordsUpdate,
+    TableLayerId, TableLayerOptions, WildcardDepth,
 };
 pub use snapshot::{NameEntries, TableSnapshot};
-pub use source::{LocalSource, RecordSource, RemoteSourceDescription};
+pub use source::{Annotation, LocalSource, RecordSource};
 pub use stats::{TableLayerStats, TableStats};
 pub use table::{RecordTable, SnapshotGuard};

@@ -7,7 +7,6 @@ use portolan_proto::Rdata;
 
 use crate::claim::{SourcedRecords, claims_at};
 use crate::merge::hidden_reasons;
-use crate::row::hold_reason;
 use crate::shard::ShardView;
 use crate::{RecordServingStatus, RecordSource, TableLayerId, TableSnapshot};
 
@@ -130,8 +129,8 @@ pub(crate) fn explain<'s>(
                 layer: claim.layer,
                 source: source.clone(),
                 rdata,
-                ttl: claim.seconds(),
-                held: hold_reason(claim.ttl),
+                ttl: claim.ttl,
+                held: claim.marks.state.hold,
                 hidden,
             });
         }

@@ -85,7 +85,7 @@ impl<'s> NameEntries<'s> {
             let mut own = self.0.of_kind(ShardEntryKind::Own);
             own.any(|entry| entry.layer == layer && entry.priority == priority)
         };
-        (has(layer, RecordPriority::Held) || has(layer, RecordPriority::EngineAway))
+        (has(layer, RecordPriority::Held) || has(layer, RecordPriority::SourceAway))
             && has(other, RecordPriority::Active)
     }
 

@@ -32,7 +32,7 @@ pub(crate) fn merge(
             });
         }
     } else if let Some(placeholder) = claims.first() {
-        write_placeholder(entries, layer, placeholder.seconds());
+        write_placeholder(entries, layer, placeholder.ttl);
     }
     claims.len() - visible.len()
 }
@@ -55,12 +55,20 @@ fn write_placeholder(entries: &mut Vec<u8>, layer: TableLayerId, ttl: u32) {
 pub(crate) fn hidden_reasons(
     claims: &[SourcedRecord<'_>],
 ) -> SmallVec<Option<HiddenRecordReason>, 4> {
-    // A placeholder ranks below standby, so it is never among the candidates.
-    let best = claims
+    // A host that has the site only without TLS is usually an inner proxy, behind the one that has the
+    // certificate. That stays so while the outer one is held.
+    let has_site_with_tls = claims
         .iter()
+        .any(|claim| claim.marks.is_https == Some(true) && claim.rank() < RecordPriority::Down);
+    let lacks_tls =
+        |claim: &SourcedRecord<'_>| has_site_with_tls && claim.marks.is_https == Some(false);
+    let eligible = || claims.iter().filter(|claim| !lacks_tls(claim));
+
+    // A placeholder ranks below standby, so it is never among the candidates.
+    let best = eligible()
         .map(SourcedRecord::rank)
         .fold(RecordPriority::Standby, RecordPriority::min);
-    let candidates = || claims.iter().filter(|claim| claim.rank() == best);
+    let candidates = || eligible().filter(|claim| claim.rank() == best);
     let has_other_data = candidates().any(|claim| claim.kind != StoredRecordType::Cname);
     let first_pointer = candidates().find(|claim| claim.is_first_pointer);
 
@@ -69,6 +77,10 @@ pub(crate) fn hidden_reasons(
     // The place of the claim's value among the distinct values of its RRset, counted from one.
     let mut place = 0;
     for claim in claims {
+        if lacks_tls(claim) {
+            reasons.push(Some(HiddenRecordReason::WithoutTls));
+            continue;
+        }
         if claim.rank() != best {
             reasons.push(Some(outranked_reason(claim.rank())));
             continue;
@@ -101,7 +113,7 @@ pub(crate) fn hidden_reasons(
 /// Returns the reason for hiding a record whose priority is not the best of its name.
 fn outranked_reason(priority: RecordPriority) -> HiddenRecordReason {
     match priority {
-        RecordPriority::Held | RecordPriority::EngineAway => HiddenRecordReason::Held,
+        RecordPriority::Held | RecordPriority::SourceAway => HiddenRecordReason::Held,
         RecordPriority::Down => HiddenRecordReason::Down,
         RecordPriority::Placeholder => HiddenRecordReason::NoAddress,
         RecordPriority::Active | RecordPriority::Standby => HiddenRecordReason::Standby,
@@ -126,7 +138,7 @@ fn last_served_place(
 fn write_rrset(claims: &[SourcedRecord<'_>], records: &mut Vec<u8>) {
     // RFC 2181 §5.2: all records of an RRset have the same TTL. The smallest one satisfies every
     // source.
-    let ttl = claims.iter().map(SourcedRecord::seconds).min().unwrap_or(0);
+    let ttl = claims.iter().map(|claim| claim.ttl).min().unwrap_or(0);
     let first = claims.iter().find(|claim| claim.is_first_pointer);
     let others = claims
         .chunk_by(|left, right| left.value == right.value)

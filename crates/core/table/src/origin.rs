@@ -2,83 +2,79 @@
 
 use std::sync::Arc;
 
-use crate::RecordSource;
+use crate::{ItemFacts, LocalSource, RecordSource, SourceKind};
 
-/// A parsed description such as `container web (3f2a9c1b7e44)`. It keeps its text, because members
-/// pass on each other's records unchanged.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// A source as other members know it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SourceOrigin {
-    text: Arc<str>,
-    workload: Option<Arc<OriginWorkload>>,
+    /// The text for logs, such as `container web (3f2a9c1b7e44)`.
+    pub title: Arc<str>,
+    /// The typed description. A member of release 0.3.0 sends none.
+    pub item: Option<Arc<OriginItem>>,
 }
 
-/// The container or Swarm service that a [`SourceOrigin`] names.
-#[derive(Debug, PartialEq, Eq)]
-pub struct OriginWorkload {
-    /// Whether it is a service.
-    pub is_service: bool,
+/// The identity and the facts of another member's source.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OriginItem {
+    /// The [word](SourceKind::word) of its kind, which this release may not know.
+    pub kind: Box<str>,
+    /// Its ID as users see it, or an empty string.
+    pub id: Box<str>,
     /// Its name.
     pub name: Box<str>,
-    /// The start of its ID.
-    pub id: Box<str>,
+    /// The other facts.
+    pub facts: ItemFacts,
 }
 
 impl SourceOrigin {
-    /// Describes a source of this server.
+    /// Describes a source for other members.
     pub fn of(source: &RecordSource) -> Self {
         match source {
-            RecordSource::Local(source) => source.title().into(),
-            RecordSource::Remote { caption, .. } => caption.0.as_str().into(),
+            RecordSource::Local(source) => Self {
+                title: source.title().into(),
+                item: Some(Arc::new(OriginItem::of(source))),
+            },
+            RecordSource::Remote { origin, .. } => origin.0.clone(),
         }
     }
 
-    /// Adds the name of the member to the text.
+    /// Creates a description that has only a title.
+    pub fn titled(title: &str) -> Self {
+        Self {
+            title: title.into(),
+            item: None,
+        }
+    }
+
+    /// Adds the name of the member to the title.
     #[must_use]
     pub fn on_host(&self, host: &str) -> Self {
         Self {
-            text: format!("{} on {host}", self.text).into(),
-            workload: self.workload.clone(),
+            title: format!("{} on {host}", self.title).into(),
+            item: self.item.clone(),
         }
     }
 
-    /// Returns the text.
-    pub fn as_str(&self) -> &str {
-        &self.text
-    }
-
-    /// Returns the container or service, or `None` for the names of the member's own host.
-    pub fn workload(&self) -> Option<&OriginWorkload> {
-        self.workload.as_deref()
-    }
-
-    /// Returns the container, if the source is one.
-    pub fn container(&self) -> Option<&OriginWorkload> {
-        self.workload().filter(|workload| !workload.is_service)
+    /// Returns the item if its kind has this word.
+    pub fn of_kind(&self, word: &str) -> Option<&OriginItem> {
+        self.item.as_deref().filter(|item| *item.kind == *word)
     }
 }
 
-impl<T: Into<Arc<str>>> From<T> for SourceOrigin {
-    fn from(text: T) -> Self {
-        let text = text.into();
-        let workload = parse_workload(&text).map(Arc::new);
-        Self { text, workload }
+impl OriginItem {
+    fn of(source: &LocalSource) -> Self {
+        Self {
+            kind: source.kind.word.into(),
+            id: source.details().id.unwrap_or_default().into(),
+            name: (*source.name).into(),
+            facts: source.facts().clone(),
+        }
     }
-}
 
-fn parse_workload(text: &str) -> Option<OriginWorkload> {
-    let (kind, rest) = text.split_once(' ')?;
-    let is_service = match kind {
-        "container" => false,
-        "service" => true,
-        _ => return None,
-    };
-
-    // The limit on the length may have cut off the ID.
-    let (name, rest) = rest.split_once(" (").unwrap_or((rest, ""));
-    let id = rest.split_once(')').map_or(rest, |(id, _)| id);
-    Some(OriginWorkload {
-        is_service,
-        name: name.into(),
-        id: id.into(),
-    })
+    /// Returns the item as a source of `kind`, which has the words for it. Its group stays with its member.
+    pub fn as_source(&self, kind: &'static SourceKind) -> LocalSource {
+        LocalSource::new(kind, Arc::default(), (*self.name).into())
+            .with_id((*self.id).into())
+            .with_facts(self.facts.clone())
+    }
 }

@@ -7,10 +7,11 @@
 use portolan_proto::{Name, Rdata};
 
 use crate::RecordRow;
+use crate::row_marks::RowMarks;
 use crate::row_type::StoredRecordType;
 
 /// A source's rows, encoded consecutively in one buffer: owner length u8, value length u8, type u8,
-/// TTL u32, owner, value.
+/// marks u8, TTL u32, owner, value.
 #[derive(Debug, Default)]
 pub(crate) struct PackedRows {
     count: usize,
@@ -26,13 +27,13 @@ pub(crate) struct PackedRow<'a> {
     pub(crate) kind: StoredRecordType,
     /// The value in wire form.
     pub(crate) value: &'a [u8],
-    /// The TTL in seconds, with the standby and down flags in its two highest bits.
+    pub(crate) marks: RowMarks,
     pub(crate) ttl: u32,
 }
 
 impl PackedRows {
-    /// Encodes the given rows.
-    pub(crate) fn new(rows: &[RecordRow]) -> Self {
+    /// Encodes the rows of one source. `is_https` says whether that has TLS, if it is a site.
+    pub(crate) fn new(rows: &[RecordRow], is_https: Option<bool>) -> Self {
         let length = rows
             .iter()
             .map(|row| ROW_HEADER_LEN + row.owner.as_wire().len() + value_length(&row.rdata))
@@ -42,6 +43,8 @@ impl PackedRows {
             let owner = row.owner.as_wire();
             octets.extend_from_slice(&[short(owner.len()), short(value_length(&row.rdata))]);
             octets.push(StoredRecordType::from_rdata(&row.rdata).octet());
+            let state = row.state;
+            octets.push(RowMarks { state, is_https }.octet());
             octets.extend_from_slice(&row.ttl.to_le_bytes());
             octets.extend_from_slice(owner);
             row.rdata.write_to(&mut octets);
@@ -74,20 +77,21 @@ impl PackedRows {
     /// Decodes the row at offset `at`.
     pub(crate) fn row(&self, at: u32) -> Option<PackedRow<'_>> {
         let octets = self.octets.get(usize::try_from(at).ok()?..)?;
-        let ([owner, value, kind, t0, t1, t2, t3], rest) =
+        let ([owner, value, kind, marks, t0, t1, t2, t3], rest) =
             octets.split_first_chunk::<ROW_HEADER_LEN>()?;
         let (owner, rest) = rest.split_at_checked(usize::from(*owner))?;
         Some(PackedRow {
             owner,
             kind: StoredRecordType::read(*kind)?,
             value: rest.get(..usize::from(*value))?,
+            marks: RowMarks::read(*marks),
             ttl: u32::from_le_bytes([*t0, *t1, *t2, *t3]),
         })
     }
 }
 
 impl PackedRow<'_> {
-    /// Returns whether two rows are equal except for their TTL.
+    /// Returns whether two rows are equal except for their marks and their TTL.
     pub(crate) fn eq_ignoring_ttl(&self, other: &Self) -> bool {
         (self.owner, self.kind, self.value) == (other.owner, other.kind, other.value)
     }
@@ -108,7 +112,7 @@ fn short(length: usize) -> u8 {
 }
 
 /// Length of a row's fixed fields, which precede its owner.
-const ROW_HEADER_LEN: usize = 7;
+const ROW_HEADER_LEN: usize = 8;
 
 #[cfg(test)]
 mod tests {
@@ -123,12 +127,8 @@ mod tests {
             ("b.example", Rdata::Aaaa("2001:db8::1".parse().unwrap()), 60),
             ("c.example", Rdata::Cname(".".parse().unwrap()), 5),
         ]
-        .map(|(owner, rdata, ttl)| RecordRow {
-            owner: owner.parse().unwrap(),
-            rdata,
-            ttl,
-        });
-        let packed = PackedRows::new(&rows);
+        .map(|(owner, rdata, ttl)| RecordRow::new(owner.parse().unwrap(), rdata, ttl));
+        let packed = PackedRows::new(&rows, None);
         assert_eq!(packed.len(), rows.len());
         assert_eq!(packed.iter().count(), rows.len());
         for ((at, found), row) in packed.iter().zip(&rows) {
@@ -138,6 +138,7 @@ mod tests {
                 owner: row.owner.as_wire(),
                 kind: StoredRecordType::from_rdata(&row.rdata),
                 value: &value,
+                marks: RowMarks::default(),
                 ttl: row.ttl,
             };
             assert_eq!(found, expected);
@@ -147,12 +148,14 @@ mod tests {
 
     #[test]
     fn rows_are_compared_ignoring_the_ttl() {
-        let row = |last: u8, ttl| RecordRow {
-            owner: "a.example".parse().unwrap(),
-            rdata: Rdata::A([192, 0, 2, last].into()),
-            ttl,
+        let row = |last: u8, ttl| {
+            RecordRow::new(
+                "a.example".parse().unwrap(),
+                Rdata::A([192, 0, 2, last].into()),
+                ttl,
+            )
         };
-        let packed = PackedRows::new(&[row(1, 60), row(1, 5), row(2, 60)]);
+        let packed = PackedRows::new(&[row(1, 60), row(1, 5), row(2, 60)], None);
         let [first, second, third]: [PackedRow<'_>; 3] = packed
             .iter()
             .map(|(_, row)| row)

@@ -5,7 +5,7 @@ use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
-use crate::{SourceGroupKind, SourceKind, SourceOrigin};
+use crate::{ItemFacts, SitePort, SourceDetails, SourceGroupKind, SourceKind, SourceOrigin};
 
 /// The origin of a set of rows, such as a container or a hosts file. Only a source itself can
 /// change or withdraw its rows.
@@ -19,8 +19,8 @@ pub enum RecordSource {
         member: Arc<str>,
         /// The number by which the other cluster member identifies this source.
         key: u64,
-        /// A description of the source and its member, for display.
-        caption: RemoteSourceDescription,
+        /// The description of the source. Its title names the member.
+        origin: Annotation<SourceOrigin>,
     },
 }
 
@@ -35,22 +35,19 @@ pub struct LocalSource {
     pub id: Arc<str>,
     /// Its name or path.
     pub name: Arc<str>,
+    /// Its other facts, unless they are the default ones.
+    facts: Annotation<Option<Arc<ItemFacts>>>,
 }
 
-/// The display text of a remote source. All captions compare equal, so that a source keeps its
-/// identity when its description changes.
+/// A value that describes a source, but is no part of its identity. All annotations compare equal, so a map
+/// that has a source as its key keeps the old annotation unless that key is removed first.
 #[derive(Clone, Debug)]
-pub struct RemoteSourceDescription(pub SourceOrigin);
+pub struct Annotation<T>(pub T);
 
 impl RecordSource {
     /// Returns the source with this name in a group.
     pub fn new(kind: &'static SourceKind, group: Arc<str>, name: Arc<str>) -> Self {
-        Self::Local(LocalSource {
-            kind,
-            group,
-            id: Arc::default(),
-            name,
-        })
+        Self::Local(LocalSource::new(kind, group, name))
     }
 
     /// Returns the source that is the file at `path`.
@@ -98,9 +95,65 @@ impl RecordSource {
             Self::Local(_) => None,
         }
     }
+
+    /// Returns the port, if the source is a web site and that is known.
+    pub fn site_port(&self) -> Option<SitePort> {
+        match self {
+            Self::Local(source) => source.facts().site_port(),
+            Self::Remote { origin, .. } => origin.0.item.as_ref()?.facts.site_port(),
+        }
+    }
+
+    /// Returns whether an equal source also has the same annotations.
+    pub(crate) fn is_described_like(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::Local(one), Self::Local(other)) => one.facts() == other.facts(),
+            (Self::Remote { origin: one, .. }, Self::Remote { origin: other, .. }) => {
+                one.0 == other.0
+            }
+            _ => false,
+        }
+    }
 }
 
 impl LocalSource {
+    /// Returns the source with this name in a group.
+    pub fn new(kind: &'static SourceKind, group: Arc<str>, name: Arc<str>) -> Self {
+        Self {
+            kind,
+            group,
+            id: Arc::default(),
+            name,
+            facts: Annotation(None),
+        }
+    }
+
+    /// Sets the ID.
+    #[must_use]
+    pub fn with_id(self, id: Arc<str>) -> Self {
+        Self { id, ..self }
+    }
+
+    /// Sets the facts, which can change while the source stays the same.
+    #[must_use]
+    pub fn with_facts(self, facts: ItemFacts) -> Self {
+        let facts = Annotation((facts != *ItemFacts::NONE).then(|| Arc::new(facts)));
+        Self { facts, ..self }
+    }
+
+    /// Returns the facts.
+    pub fn facts(&self) -> &ItemFacts {
+        self.facts.0.as_deref().unwrap_or(ItemFacts::NONE)
+    }
+
+    /// Returns the fields with which the API describes the source.
+    pub fn details(&self) -> SourceDetails {
+        SourceDetails {
+            link: self.facts().link.clone(),
+            ..(self.kind.details)(self)
+        }
+    }
+
     /// Names the source in logs and in messages to other members.
     pub fn title(&self) -> String {
         (self.kind.title)(self)
@@ -114,30 +167,30 @@ impl fmt::Display for RecordSource {
                 write!(f, "{} on {}", source.title(), source.group)
             }
             Self::Local(source) => f.write_str(&source.title()),
-            Self::Remote { caption, .. } => f.write_str(caption.0.as_str()),
+            Self::Remote { origin, .. } => f.write_str(&origin.0.title),
         }
     }
 }
 
-impl PartialEq for RemoteSourceDescription {
+impl<T> PartialEq for Annotation<T> {
     fn eq(&self, _other: &Self) -> bool {
         true
     }
 }
 
-impl Eq for RemoteSourceDescription {}
+impl<T> Eq for Annotation<T> {}
 
-impl Hash for RemoteSourceDescription {
+impl<T> Hash for Annotation<T> {
     fn hash<H: Hasher>(&self, _state: &mut H) {}
 }
 
-impl PartialOrd for RemoteSourceDescription {
+impl<T> PartialOrd for Annotation<T> {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
 }
 
-impl Ord for RemoteSourceDescription {
+impl<T> Ord for Annotation<T> {
     fn cmp(&self, _other: &Self) -> Ordering {
         Ordering::Equal
     }
@@ -148,11 +201,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_remote_source_is_identified_by_its_key_not_its_caption() {
-        let source = |key, caption: &str| RecordSource::Remote {
+    fn a_remote_source_is_identified_by_its_key_not_its_title() {
+        let source = |key, title: &str| RecordSource::Remote {
             member: "a#1".into(),
             key,
-            caption: RemoteSourceDescription(caption.into()),
+            origin: Annotation(SourceOrigin::titled(title)),
         };
         assert_eq!(source(1, "container app on a"), source(1, ""));
         assert_ne!(source(1, ""), source(2, ""));

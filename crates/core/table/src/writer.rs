@@ -446,11 +446,11 @@ mod tests {
 
     /// Returns a batch with one name, which increments `published` when it is published.
     fn batch(layer: TableLayerId, owner: &str, published: &Arc<AtomicUsize>) -> RecordChangeBatch {
-        let row = RecordRow {
-            owner: owner.parse().unwrap(),
-            rdata: portolan_proto::Rdata::A([192, 0, 2, 1].into()),
-            ttl: 60,
-        };
+        let row = RecordRow::new(
+            owner.parse().unwrap(),
+            portolan_proto::Rdata::A([192, 0, 2, 1].into()),
+            60,
+        );
         let published = Arc::clone(published);
         RecordChangeBatch {
             changes: vec![SourceRecordsUpdate {

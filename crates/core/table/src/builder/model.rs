@@ -13,8 +13,7 @@ use proptest::test_runner::TestCaseError;
 use proptest::{prop_assert, prop_assert_eq, prop_oneof, proptest};
 
 use super::*;
-use crate::row::{DOWN, STANDBY, seconds};
-use crate::{LayerLookupResult, NameEntries, RecordRow, WildcardDepth};
+use crate::{LayerLookupResult, NameEntries, RecordRow, RowStanding, WildcardDepth};
 
 proptest! {
     #[test]
@@ -162,7 +161,7 @@ impl TableAndModel {
                 let of_source = self.model.rows.get(&key).map_or(&[][..], Vec::as_slice);
                 prop_assert!(of_source.iter().any(|row| row.owner == name
                     && row.rdata == explanation.rdata
-                    && seconds(row.ttl) == explanation.ttl));
+                    && row.ttl == explanation.ttl));
             }
             rows += explanations.len();
             hidden += explanations.iter().filter(|e| e.hidden.is_some()).count();
@@ -266,7 +265,7 @@ fn answer(rows: &[&RecordRow], qtype: Rtype) -> OwnedLookupResult {
     if qtype == Rtype::ANY {
         return OwnedLookupResult::Any;
     }
-    let rank = |row: &RecordRow| (row.is_standby(), !row.is_down());
+    let rank = |row: &RecordRow| (!row.is_active(), row.state.standing != RowStanding::Down);
     let real = || rows.iter().copied().filter(|row| !row.is_placeholder());
     let Some(best) = real().map(rank).min() else {
         return OwnedLookupResult::NoData;
@@ -275,9 +274,8 @@ fn answer(rows: &[&RecordRow], qtype: Rtype) -> OwnedLookupResult {
     let of_type = |rtype: Rtype| -> BTreeMap<&Rdata, u32> {
         let mut values = BTreeMap::new();
         for row in rows.iter().filter(|row| row.rdata.rtype() == rtype) {
-            let seconds = seconds(row.ttl);
-            let ttl = values.entry(&row.rdata).or_insert(seconds);
-            *ttl = seconds.min(*ttl);
+            let ttl = values.entry(&row.rdata).or_insert(row.ttl);
+            *ttl = row.ttl.min(*ttl);
         }
         values
     };
@@ -400,11 +398,17 @@ fn row() -> impl Strategy<Value = RecordRow> {
         alias("a.x"),
         alias("b.x"),
     ];
-    let ttl = select(&[5, 60, 5 | STANDBY, 30 | STANDBY | DOWN][..]);
-    let real = (select(qnames()), select(values), ttl).prop_map(|(owner, rdata, ttl)| RecordRow {
-        owner,
-        rdata,
-        ttl,
+    let kinds = vec![
+        (5, RowStanding::Active),
+        (60, RowStanding::Active),
+        (5, RowStanding::Standby),
+        (30, RowStanding::Down),
+    ];
+    let parts = (select(qnames()), select(values), select(kinds));
+    let real = parts.prop_map(|(owner, rdata, (ttl, standing))| {
+        let mut row = RecordRow::new(owner, rdata, ttl);
+        row.state.standing = standing;
+        row
     });
     prop_oneof![6 => real, 1 => select(qnames()).prop_map(RecordRow::placeholder)]
 }

@@ -37,28 +37,38 @@ impl RecordSourceRegistry {
     }
 
     /// Returns the number of a source, registering it if it is new. Returns `None` for a new source
-    /// without rows.
+    /// without rows. New facts about a known source count as a change in `name_counts`.
     pub(super) fn find_or_open(
         &mut self,
         layer: TableLayerId,
         source: RecordSource,
         rows: &PackedRows,
+        name_counts: &mut NameCounts,
     ) -> Option<u32> {
-        match self.find(layer, &source) {
-            None if rows.is_empty() => None,
-            None => Some(self.open(layer, source)),
-            found => found,
+        let key = (layer, source);
+        let Some((known, &number)) = self.numbers.get_key_value(&key) else {
+            return (!rows.is_empty()).then(|| self.open(key));
+        };
+        // A withdrawal need not describe its source, but the log of changes does.
+        if !rows.is_empty() && !known.1.is_described_like(&key.1) {
+            self.replace_key(number, key);
+            name_counts.revision += 1;
+        }
+        Some(number)
+    }
+
+    /// Replaces the key of a source with an equal one that has newer facts.
+    fn replace_key(&mut self, number: u32, key: TableSourceKey) {
+        if let Some(Some(slot)) = self.slots.get_mut(index(number)) {
+            slot.key = Arc::new(key);
+            self.numbers.remove(&slot.key);
+            self.numbers.insert(Arc::clone(&slot.key), number);
         }
     }
 
-    /// Returns the number of a registered source.
-    fn find(&self, layer: TableLayerId, source: &RecordSource) -> Option<u32> {
-        self.numbers.get(&(layer, source.clone())).copied()
-    }
-
     /// Registers a record source that has no names yet, and returns its number.
-    fn open(&mut self, layer: TableLayerId, source: RecordSource) -> u32 {
-        let key = Arc::new((layer, source));
+    fn open(&mut self, key: TableSourceKey) -> u32 {
+        let key = Arc::new(key);
         let slot = RecordSourceState {
             key: Arc::clone(&key),
             hash_slots: Box::default(),
@@ -143,15 +153,13 @@ mod tests {
     #[test]
     fn a_freed_number_is_reused() {
         let mut sources = RecordSourceRegistry::default();
-        let first = sources.open(TableLayerId(0), RecordSource::config());
-        let second = sources.open(TableLayerId(1), RecordSource::config());
+        let key = |layer| (TableLayerId(layer), RecordSource::config());
+        let first = sources.open(key(0));
+        let second = sources.open(key(1));
         sources.close(first);
-        assert_eq!(sources.find(TableLayerId(0), &RecordSource::config()), None);
-        assert_eq!(sources.open(TableLayerId(2), RecordSource::config()), first);
-        assert_eq!(
-            sources.find(TableLayerId(1), &RecordSource::config()),
-            Some(second)
-        );
+        assert_eq!(sources.numbers.get(&key(0)), None);
+        assert_eq!(sources.open(key(2)), first);
+        assert_eq!(sources.numbers.get(&key(1)), Some(&second));
         assert_eq!(sources.of_layer(TableLayerId(1)), [RecordSource::config()]);
     }
 }

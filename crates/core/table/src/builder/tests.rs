@@ -6,7 +6,45 @@ use std::thread;
 use portolan_proto::{Rdata, Rtype};
 
 use super::*;
-use crate::{HiddenRecordReason, HoldReason, LayerLookupResult, MAX_VALUES, RecordRow};
+use crate::{
+    HiddenRecordReason, HoldReason, ItemFacts, ItemLink, LayerLookupResult, MAX_VALUES, RecordRow,
+    SitePort,
+};
+
+#[test]
+fn a_site_without_tls_yields_to_one_with_tls_even_if_that_is_held() {
+    let (table, mut builder) = table();
+    builder.apply(site("inner", "192.0.2.1", Some(false)));
+    builder.apply(site("unknown", "192.0.2.2", None));
+    builder.publish();
+    assert_eq!(addresses(&table, "a.example"), (vec![1, 2], 60));
+
+    builder.apply(site("outer", "192.0.2.3", Some(true)));
+    builder.publish();
+    assert_eq!(addresses(&table, "a.example"), (vec![2, 3], 60));
+    let hidden = builder.explain(&"a.example".parse().unwrap())[0].hidden;
+    assert_eq!(hidden, Some(HiddenRecordReason::WithoutTls));
+
+    let mut held = site("outer", "192.0.2.3", Some(true));
+    held.hold(HoldReason::MemberDown);
+    builder.apply(held);
+    builder.apply(site("unknown", "192.0.2.2", Some(false)));
+    builder.publish();
+    assert_eq!(addresses(&table, "a.example"), (vec![3], 5));
+}
+
+#[test]
+fn a_source_gets_its_new_facts_although_its_rows_stay() {
+    let (_, mut builder) = table();
+    builder.apply(site("a", "192.0.2.1", None));
+    builder.publish();
+    builder.apply(site("a", "192.0.2.1", Some(false)));
+    builder.apply(site("a", "192.0.2.1", Some(true)));
+    builder.publish();
+    let rows = builder.explain(&"a.example".parse().unwrap());
+    assert!(rows[0].source.site_port().unwrap().is_https);
+    assert_eq!(builder.stats().sources, 1);
+}
 
 #[test]
 fn the_union_of_all_sources_is_answered_under_the_smallest_ttl() {
@@ -135,7 +173,7 @@ fn a_held_record_yields_only_to_an_active_one() {
         row.held(HoldReason::MemberDown)
     }));
     builder.apply(marked("moved", "192.0.2.6", |row| {
-        row.held(HoldReason::EngineAway)
+        row.held(HoldReason::SourceAway)
     }));
     builder.apply(marked("stopped", "192.0.2.2", RecordRow::standby));
     builder.apply(marked("sick", "192.0.2.3", RecordRow::down));
@@ -563,14 +601,14 @@ fn container(id: &str, rows: &[(&str, &str, u32)]) -> SourceRecordsUpdate {
 
 /// A row with an address or an alias.
 fn row(owner: &str, value: &str, ttl: u32) -> RecordRow {
-    RecordRow {
-        owner: name(owner),
-        rdata: match value.parse() {
+    RecordRow::new(
+        name(owner),
+        match value.parse() {
             Ok(address) => Rdata::A(address),
             Err(_) => Rdata::Cname(name(value)),
         },
         ttl,
-    }
+    )
 }
 
 fn name(text: &str) -> Name {
@@ -602,4 +640,20 @@ fn octets(snapshot: &TableSnapshot, owner: &str) -> (Vec<u8>, u32) {
         }
         _ => (Vec::new(), 0),
     }
+}
+
+/// Returns a site for `a.example`, which has TLS, has none, or does not say.
+fn site(name: &str, address: &str, is_https: Option<bool>) -> SourceRecordsUpdate {
+    let mut update = container(name, &[("a.example", address, 60)]);
+    let port = is_https.map(|is_https| SitePort {
+        number: 8000,
+        is_https,
+    });
+    let facts = ItemFacts {
+        link: port.map(ItemLink::Site),
+        ..ItemFacts::default()
+    };
+    let source = update.source.local().unwrap().clone();
+    update.source = RecordSource::Local(source.with_facts(facts));
+    update
 }

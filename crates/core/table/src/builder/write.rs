@@ -86,7 +86,8 @@ impl TableBuilder {
             };
             let mut changed = Vec::with_capacity(changes.len());
             for (source, rows) in changes {
-                if let Some(source) = self.sources.find_or_open(id, source, &rows) {
+                let name_counts = &mut self.name_counts;
+                if let Some(source) = self.sources.find_or_open(id, source, &rows, name_counts) {
                     changed.push(ChangedSourceRows { source, rows });
                 }
             }

@@ -6,7 +6,7 @@ use portolan_proto::Rdata;
 use tokio::time::timeout;
 
 use super::*;
-use crate::{RemoteSourceDescription, TableLayerId};
+use crate::{Annotation, SourceOrigin, TableLayerId};
 
 #[test]
 fn each_listener_receives_each_change_once() {
@@ -94,7 +94,7 @@ async fn listeners_are_notified_of_local_sources_only() {
     let remote = RecordSource::Remote {
         member: "b#1".into(),
         key: 1,
-        caption: RemoteSourceDescription("container a on b".into()),
+        origin: Annotation(SourceOrigin::titled("container a on b")),
     };
     feed.apply(&[SourceRecordsUpdate {
         source: remote,
@@ -123,10 +123,12 @@ fn take_changes(listener: &RecordFeedSubscription) -> Vec<(String, usize)> {
 
 /// Builds a change that sets the source `path` to `count` rows.
 fn change(path: &str, count: u32) -> SourceRecordsUpdate {
-    let row = |ttl| RecordRow {
-        owner: "a.example".parse().unwrap(),
-        rdata: Rdata::A([192, 0, 2, 1].into()),
-        ttl,
+    let row = |ttl| {
+        RecordRow::new(
+            "a.example".parse().unwrap(),
+            Rdata::A([192, 0, 2, 1].into()),
+            ttl,
+        )
     };
     SourceRecordsUpdate {
         layer: TableLayerId(3),

@@ -153,13 +153,15 @@ fn snapshot(wildcard_depth: WildcardDepth, rows: &[(&str, &str)]) -> Arc<TableSn
     let table = Arc::new(RecordTable::new());
     let mut builder = TableBuilder::new(Arc::clone(&table));
     builder.add_layer(TableLayerId(0), TableLayerOptions { wildcard_depth });
-    let row = |&(owner, value): &(&str, &str)| RecordRow {
-        owner: owner.parse().unwrap(),
-        rdata: match value.parse() {
-            Ok(address) => Rdata::A(address),
-            Err(_) => Rdata::Cname(value.parse().unwrap()),
-        },
-        ttl: 60,
+    let row = |&(owner, value): &(&str, &str)| {
+        RecordRow::new(
+            owner.parse().unwrap(),
+            match value.parse() {
+                Ok(address) => Rdata::A(address),
+                Err(_) => Rdata::Cname(value.parse().unwrap()),
+            },
+            60,
+        )
     };
     builder.apply(SourceRecordsUpdate {
         layer: TableLayerId(0),

@@ -1,0 +1,125 @@
+//! The facts about an item that users see, and that other members get with its rows.
+
+use std::fmt;
+use std::sync::Arc;
+
+/// What a source knows about an item besides its identity and its rows.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ItemFacts {
+    /// Where it is defined or runs.
+    pub place: Option<ItemPlace>,
+    /// The web page to which it leads.
+    pub link: Option<ItemLink>,
+    /// Whether it works.
+    pub state: ItemState,
+}
+
+/// A file that defines an item, or a machine on which it runs.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ItemPlace {
+    /// The path of the file, or the name of the machine.
+    pub name: Arc<str>,
+    /// The number of the line in the file.
+    pub line: Option<u32>,
+}
+
+/// The web page of an item.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ItemLink {
+    /// The item's own names are a web site at this port. One without TLS yields to one with TLS.
+    Site(SitePort),
+    /// This page describes or manages the item.
+    Page(PageUrl),
+}
+
+/// The port of a web site.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SitePort {
+    /// The number of the port.
+    pub number: u16,
+    /// Whether it has TLS.
+    pub is_https: bool,
+}
+
+/// An HTTP or HTTPS URL of limited length, which is safe to show in a terminal and to link to.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PageUrl(Arc<str>);
+
+/// The state of an item, as its source reports it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum ItemState {
+    /// It runs, or its source knows nothing to the contrary.
+    #[default]
+    Running,
+    /// It runs, but fails its health check.
+    Unhealthy,
+    /// It has ended, and is about to be started again.
+    Restarting,
+    /// It does not run.
+    Stopped,
+}
+
+impl ItemFacts {
+    /// The facts of an item about which nothing more is known.
+    pub const NONE: &Self = &Self {
+        place: None,
+        link: None,
+        state: ItemState::Running,
+    };
+
+    /// Returns the port, if the item is a web site and that is known.
+    pub fn site_port(&self) -> Option<SitePort> {
+        match self.link {
+            Some(ItemLink::Site(port)) => Some(port),
+            _ => None,
+        }
+    }
+}
+
+impl fmt::Display for ItemPlace {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.line {
+            Some(line) => write!(f, "{}:{line}", self.name),
+            None => f.write_str(&self.name),
+        }
+    }
+}
+
+impl PageUrl {
+    /// The maximum length of a URL, in octets.
+    pub const MAX_LENGTH: usize = 512;
+
+    /// Returns the URL, unless it has another scheme, is too long, or has a character that a URL must escape.
+    pub fn new(text: &str) -> Option<Self> {
+        let has_scheme = text.starts_with("https://") || text.starts_with("http://");
+        let is_allowed = |octet: u8| octet.is_ascii_graphic() && !b"\"<>\\`".contains(&octet);
+        let is_valid = has_scheme && text.len() <= Self::MAX_LENGTH && text.bytes().all(is_allowed);
+        is_valid.then(|| Self(text.into()))
+    }
+
+    /// Returns the text of the URL.
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_plain_web_address_is_a_link() {
+        assert!(PageUrl::new("https://192.0.2.1:8006/#v1:0:=lxc%2F104").is_some());
+        let long = format!("https://{}", "a".repeat(PageUrl::MAX_LENGTH));
+        for text in [
+            "javascript:alert(1)",
+            "example.org",
+            "http://a b",
+            "http://a/\u{1b}[2J",
+            "http://a/\"x",
+            &long,
+        ] {
+            assert_eq!(PageUrl::new(text), None, "{text}");
+        }
+    }
+}
