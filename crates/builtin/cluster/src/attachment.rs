@@ -7,6 +7,8 @@ use parking_lot::Mutex;
 use portolan_table::{DesiredRecordStore, RecordChangeBatch, RecordChangeFeed, TableLayerId};
 use tokio::sync::{Notify, mpsc};
 
+use crate::ReceivingLayers;
+
 /// A handle that connects a directive's record table layers to the cluster: local records are sent
 /// to the other members, and their records are added to the layers.
 ///
@@ -21,15 +23,6 @@ pub struct TableLayerFeed {
     pub layer: TableLayerId,
     /// The current records that this server's own sources supply to the record table layer.
     pub feed: RecordChangeFeed,
-}
-
-/// The layers that receive the rows of other members' [shared layers](crate::SharedLayer).
-#[derive(Clone, Copy, Debug)]
-pub struct ReceivingLayers {
-    /// The one whose wildcards match any number of labels.
-    pub any_depth: TableLayerId,
-    /// The one whose wildcards match one label.
-    pub one_label: TableLayerId,
 }
 
 /// The state that a `TableAttachment`, which connects record table layers to the cluster, shares
@@ -142,10 +135,7 @@ mod tests {
             layer: TableLayerId(id),
             feed: RecordChangeFeed::default(),
         };
-        let received = ReceivingLayers {
-            any_depth: TableLayerId(4),
-            one_label: TableLayerId(5),
-        };
+        let received = ReceivingLayers::new(|_, _| Some(TableLayerId(4))).unwrap();
         let attachment = TableAttachment::new(layer(2), layer(3), received, table, Arc::default());
         let layer = attachment.shared();
         assert_eq!(layer.stage(), TableAttachmentStage::Preparing);

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use portolan_problems::{Problem, ProblemReporter};
 use portolan_proto::{Name, Rdata};
 use portolan_replication::{MemberId, is_derived};
-use portolan_table::{RecordRow, SourceOrigin};
+use portolan_table::{RecordRow, SourceKind, SourceOrigin};
 
 use crate::problems;
 
@@ -167,8 +167,8 @@ fn service_claims<'a>(
     if !is_derived(key) {
         return claims;
     }
-    for row in rows.iter().filter(|row| !row.is_standby()) {
-        if let Some(container) = origin.container()
+    for row in rows.iter().filter(|row| row.is_active()) {
+        if let Some(container) = origin.of_kind(SourceKind::CONTAINER_WORD)
             && let Some(project) = omitted_project(&container.name, &row.owner)
         {
             let claim = claims
@@ -244,17 +244,19 @@ mod tests {
         (name, last): (&str, u8),
     ) -> Vec<String> {
         let member = member.map(|name| MemberId::new(name, 1));
-        let origin = format!("container {container} (3f2a9c1b7e44)");
+        let origin = crate::testing::container_origin(container);
         let rows: Vec<RecordRow> = (last > 0)
-            .then(|| RecordRow {
-                owner: name.parse().unwrap(),
-                rdata: Rdata::A([192, 0, 2, last].into()),
-                ttl: 60,
+            .then(|| {
+                RecordRow::new(
+                    name.parse().unwrap(),
+                    Rdata::A([192, 0, 2, last].into()),
+                    60,
+                )
             })
             .into_iter()
             .collect();
         let key = DERIVED_KEY_BIT | u64::try_from(container.len()).unwrap();
-        collisions.note(member.as_ref(), key, &origin.into(), &rows);
+        collisions.note(member.as_ref(), key, &origin, &rows);
         collisions
             .reporter
             .active()

@@ -1,12 +1,26 @@
 //! Decides which layer gets the rows that another member shares.
 //!
-//! They usually go to a layer of their own, which is searched last. But if a joined layer of this member has the
-//! same name, they go there, so that the answer has the addresses of both hosts, as it does for containers.
+//! All rows of one name and one rank must meet in one layer, where the table merges them. So they go to a joined
+//! layer of this member if that has the name, and otherwise to a receiving layer. Exact names take the one whose
+//! wildcards match one label, whichever layer they come from. In the other, they would hide a wildcard above them.
 
 use std::collections::HashSet;
 
 use portolan_proto::Name;
-use portolan_table::{RecordRow, TableLayerId, WildcardDepth};
+use portolan_table::{RecordRow, Sharing, TableLayerId, WildcardDepth};
+
+/// The layers that receive the rows of other members' [shared layers](crate::SharedLayer).
+#[derive(Clone, Copy, Debug)]
+pub struct ReceivingLayers {
+    own_first: LayersByDepth,
+    joined: LayersByDepth,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct LayersByDepth {
+    any_depth: TableLayerId,
+    one_label: TableLayerId,
+}
 
 /// The names that this member shares from its joined layers.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -20,6 +34,22 @@ pub(crate) struct JoinedLayer {
     pub(crate) names: HashSet<Name>,
 }
 
+impl ReceivingLayers {
+    /// Takes each layer from `find`. Returns `None` if one is missing.
+    pub fn new(find: impl Fn(Sharing, WildcardDepth) -> Option<TableLayerId>) -> Option<Self> {
+        let by_depth = |sharing| {
+            Some(LayersByDepth {
+                any_depth: find(sharing, WildcardDepth::Any)?,
+                one_label: find(sharing, WildcardDepth::One)?,
+            })
+        };
+        Some(Self {
+            own_first: by_depth(Sharing::OwnFirst)?,
+            joined: by_depth(Sharing::Joined)?,
+        })
+    }
+}
+
 impl JoinedNames {
     /// Returns the joined layer for a row of another member, whose wildcards have `depth`.
     pub(crate) fn layer_for(&self, row: &RecordRow, depth: WildcardDepth) -> Option<TableLayerId> {
@@ -30,21 +60,36 @@ impl JoinedNames {
         Some(self.0.iter().find(has_name)?.layer)
     }
 
-    /// Divides the rows of one source among the joined layers and `received`. Each layer gets an entry, so
-    /// that it drops the rows that have left it.
+    /// Divides the rows of one source among the layers that may get them. Each of those gets an entry, so that
+    /// it drops the rows that have left it.
     pub(crate) fn divide(
         &self,
         rows: &[RecordRow],
-        depth: WildcardDepth,
-        received: TableLayerId,
+        (sharing, depth): (Sharing, WildcardDepth),
+        receiving: ReceivingLayers,
     ) -> Vec<(TableLayerId, Vec<RecordRow>)> {
-        let part = |layer| {
-            let is_in_layer =
-                |row: &&RecordRow| self.layer_for(row, depth).unwrap_or(received) == layer;
-            (layer, rows.iter().filter(is_in_layer).cloned().collect())
+        let (received, joined) = match sharing {
+            Sharing::OwnFirst => (receiving.own_first, &Self::default()),
+            Sharing::Joined => (receiving.joined, self),
         };
-        let layers = self.0.iter().map(|joined| joined.layer);
-        layers.chain([received]).map(part).collect()
+        let layer_of = |row: &RecordRow| match joined.layer_for(row, depth) {
+            Some(layer) => layer,
+            None if depth == WildcardDepth::Any && row.owner.is_wildcard() => received.any_depth,
+            None => received.one_label,
+        };
+        let part = |layer| {
+            let of_layer = rows.iter().filter(|row| layer_of(row) == layer);
+            (layer, of_layer.cloned().collect())
+        };
+        let any_depth = (depth == WildcardDepth::Any).then_some(received.any_depth);
+        joined
+            .0
+            .iter()
+            .map(|joined| joined.layer)
+            .chain(any_depth)
+            .chain([received.one_label])
+            .map(part)
+            .collect()
     }
 }
 
@@ -54,23 +99,35 @@ mod tests {
 
     #[test]
     fn only_equal_names_and_wildcards_of_equal_depth_join_a_layer() {
+        assert_eq!(layers(Sharing::Joined, WildcardDepth::Any), [1, 1, 21, 20]);
+        assert_eq!(layers(Sharing::Joined, WildcardDepth::One), [1, 21, 21, 21]);
+    }
+
+    #[test]
+    fn the_names_of_a_higher_rank_join_no_layer() {
+        assert_eq!(
+            layers(Sharing::OwnFirst, WildcardDepth::Any),
+            [11, 10, 11, 10]
+        );
+    }
+
+    /// Returns the layers for a name and a wildcard that this member has too, and for two that it lacks.
+    fn layers(sharing: Sharing, depth: WildcardDepth) -> [u16; 4] {
         let name = |text: &str| text.parse::<Name>().unwrap();
         let joined = JoinedNames(vec![JoinedLayer {
             layer: TableLayerId(1),
             wildcard_depth: WildcardDepth::Any,
             names: [name("a.example"), name("*.example")].into(),
         }]);
-        let rows =
-            ["a.example", "*.example", "b.example"].map(|text| RecordRow::placeholder(name(text)));
-        for (depth, joined_count) in [(WildcardDepth::Any, 2), (WildcardDepth::One, 1)] {
-            let (first, rest) = rows.split_at(joined_count);
-            assert_eq!(
-                joined.divide(&rows, depth, TableLayerId(9)),
-                [
-                    (TableLayerId(1), first.to_vec()),
-                    (TableLayerId(9), rest.to_vec())
-                ]
-            );
-        }
+        let receiving = ReceivingLayers::new(|sharing, depth| {
+            Some(TableLayerId(10 + 10 * sharing as u16 + depth as u16))
+        });
+        let rows = ["a.example", "*.example", "b.example", "*.b.example"]
+            .map(|text| RecordRow::placeholder(name(text)));
+        let parts = joined.divide(&rows, (sharing, depth), receiving.unwrap());
+        rows.each_ref().map(|row| {
+            let (layer, _) = parts.iter().find(|(_, part)| part.contains(row)).unwrap();
+            layer.0
+        })
     }
 }

@@ -47,9 +47,10 @@ mod versions;
 
 pub use active::ActiveClusters;
 pub use advertise::AdvertiseError;
-pub use attachment::{ReceivingLayers, TableAttachment, TableLayerFeed};
+pub use attachment::{TableAttachment, TableLayerFeed};
 pub use cluster::ClusterHandle;
 pub use config::{ClusterAddress, ClusterConfig, ClusterSecret, ClusterSettings, SeedAddress};
+pub use joined::ReceivingLayers;
 pub use messaging::MemberServices;
 pub use metrics::ClusterMetrics;
 pub use portolan_replication::{

@@ -32,7 +32,6 @@ impl LocalSourceIds {
         &mut self,
         changed: Vec<(RecordSource, Arc<[RecordRow]>)>,
     ) -> Vec<LocalRecordChange> {
-        self.pass_on_keys(&changed);
         changed
             .into_iter()
             .filter_map(|(source, rows)| self.convert_source(source, rows))
@@ -52,36 +51,6 @@ impl LocalSourceIds {
             .map(|source| (source.clone(), Arc::default()))
             .collect();
         self.apply(withdrawn.into_iter().chain(all).collect())
-    }
-
-    /// Gives the key of each withdrawn source to a new one that differs only in its name, such as a site that has
-    /// moved to another line. Other members then get one change, and never lack the records in between.
-    fn pass_on_keys(&mut self, changed: &[(RecordSource, Arc<[RecordRow]>)]) {
-        let identity = |source: &RecordSource| {
-            let source = source
-                .local()
-                .filter(|source| !source.kind.is_workload && !source.id.is_empty())?;
-            Some((
-                source.kind,
-                Arc::clone(&source.group),
-                Arc::clone(&source.id),
-            ))
-        };
-        let mut withdrawn: BTreeMap<_, _> = changed
-            .iter()
-            .filter(|(_, rows)| rows.is_empty())
-            .filter_map(|(source, _)| Some((identity(source)?, source)))
-            .collect();
-        for (source, rows) in changed {
-            if !rows.is_empty()
-                && !self.keys.contains_key(source)
-                && let Some(former) =
-                    identity(source).and_then(|identity| withdrawn.remove(&identity))
-                && let Some(key) = self.keys.remove(former)
-            {
-                self.keys.insert(source.clone(), key);
-            }
-        }
     }
 
     /// Converts one changed record source into a replication change. Returns `None` if an unknown
@@ -111,31 +80,30 @@ impl LocalSourceIds {
 #[cfg(test)]
 mod tests {
     use portolan_proto::Rdata;
-    use portolan_table::SourceKind;
+    use portolan_table::{ItemFacts, ItemPlace, LocalSource, SourceKind};
 
     use super::*;
 
     #[test]
-    fn a_source_that_is_renamed_keeps_its_key() {
-        let at = |line: &str| {
-            RecordSource::Local(portolan_table::LocalSource {
-                kind: &SourceKind::FILE,
-                group: "/sites".into(),
-                id: "a.example.".into(),
-                name: line.into(),
-            })
+    fn a_source_whose_facts_change_keeps_its_key() {
+        let at = |line| {
+            let place = ItemPlace {
+                name: "/sites/a".into(),
+                line: Some(line),
+            };
+            let facts = ItemFacts {
+                place: Some(place),
+                ..ItemFacts::default()
+            };
+            let source = LocalSource::new(&SourceKind::FILE, "/sites".into(), "a.example".into());
+            vec![(RecordSource::Local(source.with_facts(facts)), rows(1))]
         };
-        let rows: Arc<[_]> = [RecordRow::placeholder("a.example".parse().unwrap())].into();
         let mut ids = LocalSourceIds::default();
-        let first = ids.apply(vec![(at("1"), Arc::clone(&rows))]);
-        let moved = ids.apply(vec![(at("1"), Arc::default()), (at("2"), rows)]);
-        let [change] = &moved[..] else {
-            panic!("{moved:?}");
-        };
-        assert_eq!(
-            (change.key, change.origin.as_str()),
-            (first[0].key, "file 2")
-        );
+        let first = ids.apply(at(1)).remove(0);
+        let moved = ids.apply(at(2)).remove(0);
+        assert_eq!(moved.key, first.key);
+        let place = moved.origin.item.unwrap().facts.place.clone().unwrap();
+        assert_eq!(place.line, Some(2));
     }
 
     #[test]
@@ -162,7 +130,7 @@ mod tests {
         let changes = ids.replace(all);
         let summary: Vec<_> = changes
             .iter()
-            .map(|change| (change.key, change.origin.as_str(), change.rows.len()))
+            .map(|change| (change.key, &*change.origin.title, change.rows.len()))
             .collect();
         assert_eq!(
             summary,
@@ -183,10 +151,12 @@ mod tests {
     }
 
     fn rows(count: u32) -> Arc<[RecordRow]> {
-        let row = |ttl| RecordRow {
-            owner: "a.example".parse().unwrap(),
-            rdata: Rdata::A([192, 0, 2, 1].into()),
-            ttl,
+        let row = |ttl| {
+            RecordRow::new(
+                "a.example".parse().unwrap(),
+                Rdata::A([192, 0, 2, 1].into()),
+                ttl,
+            )
         };
         (0..count).map(row).collect()
     }

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use portolan_proto::Name;
 use portolan_replication::{LocalRecordChange, shared_key_bits};
 use portolan_table::{
-    RecordChangeFeed, RecordFeedSubscription, RecordRow, RecordSource, TableLayerId, WildcardDepth,
+    RecordChangeFeed, RecordFeedSubscription, RecordRow, RecordSource, Sharing, TableLayerId,
+    WildcardDepth,
 };
 use tokio::sync::Notify;
 
@@ -20,8 +21,8 @@ pub struct SharedLayer {
     pub layer: TableLayerId,
     /// The number of labels that its wildcards match.
     pub wildcard_depth: WildcardDepth,
-    /// Whether it also gets the rows of other members that have the same names.
-    pub is_joined: bool,
+    /// The way in which members combine its names.
+    pub sharing: Sharing,
     /// Its rows.
     pub feed: RecordChangeFeed,
 }
@@ -86,7 +87,7 @@ impl SharedLayers {
         let joined = self
             .layers
             .values()
-            .filter(|layer| layer.is_joined && is_in_all_blocks(layer.layer))
+            .filter(|layer| layer.sharing == Sharing::Joined && is_in_all_blocks(layer.layer))
             .map(|layer| {
                 let sources = self.take(layer.layer, &layer.feed.subscribe(Arc::default()));
                 let rows = sources.iter().flat_map(|(_, rows)| rows.iter());
@@ -154,7 +155,8 @@ impl SharedLayerAnnouncer {
         }
         for (&id, layer) in &shared.layers {
             let (subscription, keys) = self.announced.entry(id).or_insert_with(|| {
-                let keys = LocalSourceIds::with_bits(shared_key_bits(id, layer.wildcard_depth));
+                let key_bits = shared_key_bits(id, layer.sharing, layer.wildcard_depth);
+                let keys = LocalSourceIds::with_bits(key_bits);
                 (layer.feed.subscribe(Arc::clone(changed)), keys)
             });
             if have_zones_changed {
@@ -172,7 +174,7 @@ impl SharedLayerAnnouncer {
 
 #[cfg(test)]
 mod tests {
-    use portolan_replication::{DERIVED_KEY_BIT, is_derived, shared_wildcard_depth};
+    use portolan_replication::{DERIVED_KEY_BIT, is_derived, shared_layer_of};
     use portolan_table::{SourceKind, SourceRecordsUpdate};
 
     use super::*;
@@ -194,7 +196,10 @@ mod tests {
         assert_eq!(successor.rows, added.rows);
         assert!(!is_derived(added.key));
         assert_ne!(added.key & DERIVED_KEY_BIT, 0);
-        assert_eq!(shared_wildcard_depth(added.key), Some(WildcardDepth::One));
+        assert_eq!(
+            shared_layer_of(added.key),
+            Some((Sharing::OwnFirst, WildcardDepth::One))
+        );
     }
 
     #[test]
@@ -225,7 +230,7 @@ mod tests {
     #[test]
     fn the_names_of_a_view_are_not_shared_if_other_clients_get_a_block_without_them() {
         let layer = SharedLayer {
-            is_joined: true,
+            sharing: Sharing::Joined,
             ..layer_with_one_file(1)
         };
         let name = "files.example.org".parse().unwrap();
@@ -262,7 +267,7 @@ mod tests {
         SharedLayer {
             layer,
             wildcard_depth: WildcardDepth::One,
-            is_joined: false,
+            sharing: Sharing::OwnFirst,
             feed,
         }
     }

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use portolan_problems::Problem;
 use portolan_proto::{Name, Rdata};
 use portolan_replication::{ActiveRecord, MemberId, is_derived};
-use portolan_table::SourceOrigin;
+use portolan_table::{SourceKind, SourceOrigin};
 
 use crate::problems;
 
@@ -71,7 +71,7 @@ fn is_shared(records: &[ActiveRecord<'_>]) -> bool {
         is_derived(record.key)
             && record
                 .origin
-                .container()
+                .of_kind(SourceKind::CONTAINER_WORD)
                 .is_some_and(|container| &*container.name != OWN_CONTAINER)
     };
     if records.len() < 2 || !records.iter().all(is_from_pattern) {
@@ -202,18 +202,18 @@ mod tests {
         let owned: Vec<_> = claims
             .iter()
             .map(|(member, container, name, last)| {
-                let row = RecordRow {
-                    owner: name.trim_start_matches('=').parse().unwrap(),
-                    rdata: Rdata::A([192, 0, 2, *last].into()),
-                    ttl: 60,
-                };
+                let row = RecordRow::new(
+                    name.trim_start_matches('=').parse().unwrap(),
+                    Rdata::A([192, 0, 2, *last].into()),
+                    60,
+                );
                 let key = if name.starts_with('=') {
                     1
                 } else {
                     DERIVED_KEY_BIT
                 };
-                let origin = format!("container {container} (3f2a9c1b7e44)");
-                (MemberId::new(member, 1), key, origin.into(), row)
+                let origin = crate::testing::container_origin(container);
+                (MemberId::new(member, 1), key, origin, row)
             })
             .collect();
         let records = owned.iter().map(|(member, key, origin, row)| ActiveRecord {

@@ -107,3 +107,15 @@ pub(crate) fn config(bind: &str, seed: &str) -> ClusterConfig {
         },
     }
 }
+
+/// Returns the description of a container with this name.
+#[cfg(test)]
+pub(crate) fn container_origin(name: &str) -> portolan_table::SourceOrigin {
+    use portolan_table::{RecordSource, SourceKind, SourceOrigin};
+
+    static CONTAINER: SourceKind = SourceKind {
+        word: SourceKind::CONTAINER_WORD,
+        ..SourceKind::ITEM
+    };
+    SourceOrigin::of(&RecordSource::new(&CONTAINER, "engine".into(), name.into()))
+}

@@ -12,7 +12,7 @@ use portolan_source::{
     LayerRole, LookupSettings, NameSource, Publishing, SourceContext, SourceEffects, SourceInBlock,
     SourceLayer, SourceServices, StartedSource,
 };
-use portolan_table::{SourceKind, WildcardDepth};
+use portolan_table::{Sharing, SourceKind, WildcardDepth};
 
 use crate::directive::{FORM, setup};
 use crate::start::EngineStarter;
@@ -77,12 +77,14 @@ impl NameSource for DockerClusterSettings {
         };
         let mut layers = Vec::from(roles.map(layer));
         if self.cluster.enabled {
-            let received =
-                [WildcardDepth::Any, WildcardDepth::One].map(|wildcard_depth| SourceLayer {
-                    wildcard_depth,
-                    role: LayerRole::Received,
-                });
-            layers.extend(received);
+            for sharing in [Sharing::OwnFirst, Sharing::Joined] {
+                let received =
+                    [WildcardDepth::One, WildcardDepth::Any].map(|wildcard_depth| SourceLayer {
+                        wildcard_depth,
+                        role: LayerRole::Received(sharing),
+                    });
+                layers.extend(received);
+            }
         }
         layers
     }

@@ -33,4 +33,4 @@ pub use state::{
     ReplicationState,
 };
 pub use validate::RecordRejection;
-pub use wire::{DERIVED_KEY_BIT, ZoneVersion, is_derived, shared_key_bits, shared_wildcard_depth};
+pub use wire::{DERIVED_KEY_BIT, ZoneVersion, is_derived, shared_key_bits, shared_layer_of};

@@ -418,13 +418,13 @@ impl ReplicationState {
     }
 }
 
-/// Shortens the description of a source to the length that other members accept.
-fn truncate_origin(origin: SourceOrigin) -> SourceOrigin {
-    let text = origin.as_str();
-    match text.floor_char_boundary(MAX_ORIGIN) {
-        end if end < text.len() => text.get(..end).unwrap_or_default().into(),
-        _ => origin,
+/// Shortens the title of a source to the length that other members accept.
+fn truncate_origin(mut origin: SourceOrigin) -> SourceOrigin {
+    if origin.title.len() > MAX_ORIGIN {
+        let end = origin.title.floor_char_boundary(MAX_ORIGIN);
+        origin.title = origin.title.split_at(end).0.into();
     }
+    origin
 }
 
 #[cfg(test)]

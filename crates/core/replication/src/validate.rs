@@ -281,10 +281,6 @@ mod tests {
 
     fn row_with_rdata(owner: &str, rdata: Rdata) -> RecordRow {
         let owner = owner.parse().unwrap();
-        RecordRow {
-            owner,
-            rdata,
-            ttl: 60,
-        }
+        RecordRow::new(owner, rdata, 60)
     }
 }

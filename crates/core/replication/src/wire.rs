@@ -20,7 +20,7 @@ use std::sync::Arc;
 
 use portolan_proto::{Name, Rdata};
 use portolan_table::{
-    DesiredRecordsBySource, PublishJobOffers, RecordPriority, RecordRow, SourceOrigin,
+    DesiredRecordsBySource, PublishJobOffers, RecordPriority, RecordRow, Sharing, SourceOrigin,
     TableLayerId, WildcardDepth,
 };
 use portolan_targets::HealthBallot;
@@ -29,6 +29,7 @@ use crate::member::{MemberId, ShortMemberId};
 
 mod error;
 mod read;
+mod ttl_field;
 mod write;
 
 pub(crate) use error::WireError;
@@ -64,7 +65,7 @@ pub fn is_derived(key: u64) -> bool {
 }
 
 /// The bit in a source key that marks a source of another directive than that of the cluster. Such a key has
-/// [`DERIVED_KEY_BIT`] too, so that a member that does not know this bit prefers its own names.
+/// [`DERIVED_KEY_BIT`] too.
 const SHARED_KEY_BIT: u64 = 1 << 41;
 
 /// The bit in such a key that marks a source whose wildcards match only one label.
@@ -73,24 +74,37 @@ const ONE_LABEL_KEY_BIT: u64 = 1 << 42;
 /// The position of the bits in such a key that keep the sources of a member's layers apart.
 const LAYER_KEY_SHIFT: u32 = 43;
 
+/// The bit in such a key that marks a source whose names a member does not join with its own.
+const OWN_FIRST_KEY_BIT: u64 = 1 << 59;
+
 /// Returns the bits that are set in the keys of the sources of a shared layer.
-pub fn shared_key_bits(layer: TableLayerId, wildcard_depth: WildcardDepth) -> u64 {
-    let depth = match wildcard_depth {
+pub fn shared_key_bits(layer: TableLayerId, sharing: Sharing, depth: WildcardDepth) -> u64 {
+    let sharing = match sharing {
+        Sharing::OwnFirst => OWN_FIRST_KEY_BIT,
+        Sharing::Joined => 0,
+    };
+    let depth = match depth {
         WildcardDepth::Any => 0,
         WildcardDepth::One => ONE_LABEL_KEY_BIT,
     };
-    DERIVED_KEY_BIT | SHARED_KEY_BIT | depth | u64::from(layer.0) << LAYER_KEY_SHIFT
+    DERIVED_KEY_BIT | SHARED_KEY_BIT | sharing | depth | u64::from(layer.0) << LAYER_KEY_SHIFT
 }
 
-/// Returns the depth of the wildcards of a source in a shared layer, or `None` for the key of another source.
-pub fn shared_wildcard_depth(key: u64) -> Option<WildcardDepth> {
+/// Returns how a source in a shared layer is shared, and the depth of its wildcards. Returns `None` for the key
+/// of another source.
+pub fn shared_layer_of(key: u64) -> Option<(Sharing, WildcardDepth)> {
     if key & SHARED_KEY_BIT == 0 {
         return None;
     }
-    Some(match key & ONE_LABEL_KEY_BIT {
+    let sharing = match key & OWN_FIRST_KEY_BIT {
+        0 => Sharing::Joined,
+        _ => Sharing::OwnFirst,
+    };
+    let depth = match key & ONE_LABEL_KEY_BIT {
         0 => WildcardDepth::Any,
         _ => WildcardDepth::One,
-    })
+    };
+    Some((sharing, depth))
 }
 
 /// A message of the cluster protocol.
@@ -410,7 +424,7 @@ impl SourceRecords {
             .map(|row| row.owner.as_wire().len() + 6 + rdata_size(&row.rdata))
             .sum();
         let unknown_size: usize = self.unknown_rows.iter().map(|row| row.len()).sum();
-        12 + self.origin.as_str().len() + rows_size + unknown_size
+        12 + self.origin.title.len() + rows_size + unknown_size
     }
 }
 

@@ -103,10 +103,12 @@ fn responder(size: u32) -> QueryBatchResponder {
     let table = Arc::new(RecordTable::new());
     let mut builder = TableBuilder::new(Arc::clone(&table));
     builder.add_layer(LAYER, TableLayerOptions::default());
-    let rows = (0..size).map(|number| RecordRow {
-        owner: owner(number).parse().expect("the names here are names"),
-        rdata: Rdata::A(Ipv4Addr::from(0x0a00_0000 + number)),
-        ttl: 60,
+    let rows = (0..size).map(|number| {
+        RecordRow::new(
+            owner(number).parse().expect("the names here are names"),
+            Rdata::A(Ipv4Addr::from(0x0a00_0000 + number)),
+            60,
+        )
     });
     builder.apply(SourceRecordsUpdate {
         layer: LAYER,
@@ -125,7 +127,7 @@ fn responder(size: u32) -> QueryBatchResponder {
         },
         fallthrough_unsupported: false,
         unknown: UnknownNameAction::NxDomain,
-        is_derived: false,
+        origin: portolan_server::NameOrigin::Written,
         forwarded: ForwardedZones::default(),
         negative_ttl: 5,
         networks: None,

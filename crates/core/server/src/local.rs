@@ -31,9 +31,8 @@ pub struct LocalRecordLayer {
     pub fallthrough_unsupported: bool,
     /// The response to an unknown name that does not fall through.
     pub unknown: UnknownNameAction,
-    /// Whether the names in this record table layer are generated automatically from the objects
-    /// that they name. Such a layer comes after the others, but takes precedence over their held records.
-    pub is_derived: bool,
+    /// The way in which its names came to be, which decides whether its held records yield to generated names.
+    pub origin: NameOrigin,
     /// The zones of the block's `forward` directives.
     pub forwarded: ForwardedZones,
     /// The negative-caching TTL, in seconds.
@@ -41,6 +40,19 @@ pub struct LocalRecordLayer {
     /// The networks by which answers are filtered: each client gets only the addresses in the
     /// network that it belongs to. `None` disables filtering.
     pub networks: Option<ClientNetworks>,
+}
+
+/// The way in which the names of a layer came to be.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NameOrigin {
+    /// Someone has written them, for example in a label.
+    Written,
+    /// They belong to sites or other items that the members share. The container behind a site often has the
+    /// same name from a pattern, and runs all along, so it does not take over while the site is held.
+    Shared,
+    /// They are generated from patterns. Such a layer comes after the others, but takes precedence over held
+    /// records that were written, because their container has probably moved.
+    Derived,
 }
 
 /// The result of looking up a question in a server block's record table layers.
@@ -115,9 +127,11 @@ impl LocalRecordLayer {
     /// container has the name in the layer of generated names.
     #[inline]
     pub fn is_superseded(&self, layers: &[Self], entries: NameEntries<'_>) -> bool {
-        layers
-            .iter()
-            .any(|other| other.is_derived && entries.is_superseded(self.layer, other.layer))
+        self.origin == NameOrigin::Written
+            && layers.iter().any(|other| {
+                other.origin == NameOrigin::Derived
+                    && entries.is_superseded(self.layer, other.layer)
+            })
     }
 
     /// Returns whether every client gets all records of the RRset `set`, so that no selection by

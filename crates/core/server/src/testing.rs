@@ -81,11 +81,7 @@ pub(crate) fn table(rows: &[(u16, &str, Rdata)]) -> Arc<RecordTable> {
         let rows = rows
             .iter()
             .filter(|row| row.0 == layer)
-            .map(|(_, owner, rdata)| RecordRow {
-                owner: name(owner),
-                rdata: rdata.clone(),
-                ttl: 60,
-            })
+            .map(|(_, owner, rdata)| RecordRow::new(name(owner), rdata.clone(), 60))
             .collect();
         builder.apply(SourceRecordsUpdate {
             layer: TableLayerId(layer),
@@ -121,7 +117,7 @@ pub(crate) fn layer(id: u16) -> LocalRecordLayer {
         },
         fallthrough_unsupported: false,
         unknown: UnknownNameAction::NxDomain,
-        is_derived: false,
+        origin: crate::NameOrigin::Written,
         forwarded: ForwardedZones::default(),
         negative_ttl: 30,
         networks: None,

@@ -210,7 +210,7 @@ fn routing(families: &ServerMetrics, resolver: &Resolver, port: u16) -> Listener
         },
         fallthrough_unsupported: false,
         unknown: UnknownNameAction::NxDomain,
-        is_derived: false,
+        origin: portolan_server::NameOrigin::Written,
         forwarded: ForwardedZones::default(),
         negative_ttl: 5,
         networks: None,
@@ -251,13 +251,15 @@ fn table() -> Arc<RecordTable> {
     let table = Arc::new(RecordTable::new());
     let mut builder = TableBuilder::new(Arc::clone(&table));
     builder.add_layer(LAYER, TableLayerOptions::default());
-    let row = |owner: &str, address: &str| RecordRow {
-        owner: owner.parse().expect("the names here are names"),
-        rdata: match address.parse().expect("the addresses here are addresses") {
-            IpAddr::V4(v4) => Rdata::A(v4),
-            IpAddr::V6(v6) => Rdata::Aaaa(v6),
-        },
-        ttl: 60,
+    let row = |owner: &str, address: &str| {
+        RecordRow::new(
+            owner.parse().expect("the names here are names"),
+            match address.parse().expect("the addresses here are addresses") {
+                IpAddr::V4(v4) => Rdata::A(v4),
+                IpAddr::V6(v6) => Rdata::Aaaa(v6),
+            },
+            60,
+        )
     };
     builder.apply(SourceRecordsUpdate {
         layer: LAYER,

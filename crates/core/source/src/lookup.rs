@@ -5,8 +5,8 @@ use portolan_corefile::fallthrough::Fallthrough;
 use portolan_corefile::source::SourceDescription;
 use portolan_corefile::unknown_action::UnknownNameAction;
 use portolan_proto::Name;
-use portolan_server::{ForwardedZones, LocalRecordLayer};
-use portolan_table::{TableLayerId, WildcardDepth};
+use portolan_server::{ForwardedZones, LocalRecordLayer, NameOrigin};
+use portolan_table::{Sharing, TableLayerId, WildcardDepth};
 
 /// The settings with which queries search a source.
 #[derive(Clone, Debug)]
@@ -40,20 +40,18 @@ pub enum LayerRole {
     /// It is searched at the place of its directive, and its rows stay on this host.
     #[default]
     Local,
-    /// It is searched at the place of its directive. If its server block has a cluster, the other members
-    /// serve its names too, unless they have them themselves.
-    Shared,
-    /// Like [`Shared`](Self::Shared), but a name that several members have gets the addresses of all.
-    Joined,
+    /// It is searched after the layers that are local or merged. If its server block has a cluster, the other
+    /// members serve its names too, and give them the same rank.
+    Shared(Sharing),
     /// It is searched at the place of its directive, and has the rows of that layer of all members. Only
     /// the directive that configures the cluster has one, with a [`Derived`](Self::Derived) layer.
     Merged,
-    /// It has names that were generated from patterns, and is searched after the layers above. It is merged
-    /// like them if the source has a [`Merged`](Self::Merged) layer.
+    /// It has names that were generated from patterns, and is searched last. It is merged with that of other
+    /// members if the source has a [`Merged`](Self::Merged) layer.
     Derived,
-    /// It is searched last, and has the rows of the [`Shared`](Self::Shared) layers of other members whose
-    /// wildcards have the same depth. A source with a [`Merged`](Self::Merged) layer has one for each depth.
-    Received,
+    /// It has the rows of other members' [`Shared`](Self::Shared) layers, and is searched next to those of this
+    /// member. A source with a [`Merged`](Self::Merged) layer has one for each way of sharing and each depth.
+    Received(Sharing),
     /// It has an ID, but the table does not have it and ignores its rows.
     Absent,
 }
@@ -61,7 +59,7 @@ pub enum LayerRole {
 impl LayerRole {
     /// Returns whether the other members serve its names in their [`Received`](Self::Received) layers.
     pub fn is_shared(self) -> bool {
-        matches!(self, Self::Shared | Self::Joined)
+        matches!(self, Self::Shared(_))
     }
 }
 
@@ -87,7 +85,7 @@ impl LookupSettings<'_> {
             source,
             fallthrough_unsupported: self.fallthrough_unsupported,
             unknown: self.unknown,
-            is_derived: false,
+            origin: NameOrigin::Written,
             forwarded: ForwardedZones::default(),
             negative_ttl: self.negative_ttl,
             networks: None,

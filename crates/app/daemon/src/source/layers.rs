@@ -2,11 +2,12 @@
 
 use anyhow::Context as _;
 use portolan_config::ServerBlock;
-use portolan_server::{ClientNetworks, ForwardedZones, HostNetworks, LocalRecordLayer};
+use portolan_server::{ClientNetworks, ForwardedZones, HostNetworks, LocalRecordLayer, NameOrigin};
 use portolan_source::{ConfiguredSource, LayerRole, SourceUsage};
-use portolan_table::TableLayerId;
+use portolan_table::{Sharing, TableLayerId, WildcardDepth};
 
 use super::RunningRecordSource;
+use super::running::RunningLayer;
 
 /// A round-robin allocator of layer IDs. A released one is not reused soon, because a change from its last
 /// source may still be in flight.
@@ -67,29 +68,59 @@ pub(crate) fn searched_layers(
                 (None, _) => block_networks.as_ref().map(|_| ClientNetworks::OnlyVpn),
             };
             let searched = LocalRecordLayer {
-                is_derived: layer.role == LayerRole::Derived,
+                origin: name_origin(layer.role),
                 networks,
                 forwarded: forwarded.clone(),
                 ..source
                     .lookup()
                     .layer(layer.id, block.describe_source(source))
             };
-            layers.push((layer.role, searched));
+            layers.push((SearchRank::of(layer), searched));
         }
     }
-    layers.sort_by_key(|(role, _)| search_rank(*role));
+    layers.sort_by_key(|(rank, _)| *rank);
     layers.into_iter().map(|(_, layer)| layer).collect()
 }
 
-fn search_rank(role: LayerRole) -> u8 {
+/// The place of a layer in the search. A name's rank depends on its kind and not on its member, so that all
+/// members give the same answer.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum SearchRank {
+    /// The layers of this rank keep the order of their directives.
+    OfDirective,
+    OwnFirst {
+        is_received: bool,
+    },
+    /// Rows of the same name and depth meet in one layer, so only the order of the depths matters.
+    Joined {
+        depth: WildcardDepth,
+        is_received: bool,
+    },
+    Derived,
+}
+
+impl SearchRank {
+    fn of(layer: &RunningLayer) -> Self {
+        let is_received = matches!(layer.role, LayerRole::Received(_));
+        match layer.role {
+            LayerRole::Local | LayerRole::Merged | LayerRole::Absent => Self::OfDirective,
+            LayerRole::Shared(sharing) | LayerRole::Received(sharing) => match sharing {
+                Sharing::OwnFirst => Self::OwnFirst { is_received },
+                Sharing::Joined => Self::Joined {
+                    depth: layer.wildcard_depth,
+                    is_received,
+                },
+            },
+            LayerRole::Derived => Self::Derived,
+        }
+    }
+}
+
+fn name_origin(role: LayerRole) -> NameOrigin {
     match role {
-        LayerRole::Local
-        | LayerRole::Shared
-        | LayerRole::Joined
-        | LayerRole::Merged
-        | LayerRole::Absent => 0,
-        LayerRole::Derived => 1,
-        LayerRole::Received => 2,
+        LayerRole::Local | LayerRole::Merged | LayerRole::Absent => NameOrigin::Written,
+        LayerRole::Shared(_) | LayerRole::Received(_) => NameOrigin::Shared,
+        LayerRole::Derived => NameOrigin::Derived,
     }
 }
 

@@ -151,17 +151,17 @@ impl RunningRecordSource {
 
     /// Iterates over the layers whose names the other members of a cluster serve too.
     pub(crate) fn shared_layers(&self) -> impl Iterator<Item = SharedLayer> {
-        self.layers
-            .iter()
-            .filter(|layer| layer.role.is_shared())
-            .filter_map(|layer| {
-                Some(SharedLayer {
-                    layer: layer.id,
-                    wildcard_depth: layer.wildcard_depth,
-                    is_joined: layer.role == LayerRole::Joined,
-                    feed: layer.feed.clone()?,
-                })
+        self.layers.iter().filter_map(|layer| {
+            let LayerRole::Shared(sharing) = layer.role else {
+                return None;
+            };
+            Some(SharedLayer {
+                layer: layer.id,
+                wildcard_depth: layer.wildcard_depth,
+                sharing,
+                feed: layer.feed.clone()?,
             })
+        })
     }
 
     /// Returns the ID of its first layer, which identifies the source for as long as it runs.
@@ -351,9 +351,9 @@ async fn add_layers(
     let mut layers = Vec::new();
     for (&id, layer) in ids.iter().zip(declared) {
         let is_announced = match layer.role {
-            LayerRole::Shared | LayerRole::Joined | LayerRole::Merged => true,
+            LayerRole::Shared(_) | LayerRole::Merged => true,
             LayerRole::Derived => is_merged,
-            LayerRole::Local | LayerRole::Received | LayerRole::Absent => false,
+            LayerRole::Local | LayerRole::Received(_) | LayerRole::Absent => false,
         };
         let feed = (is_announced || published_feeds.is_some()).then(RecordChangeFeed::default);
         if let Some(feeds) = &mut published_feeds {

@@ -6,9 +6,7 @@ use portolan_cluster::{ClusterHandle, ReceivingLayers, TableAttachment, TableLay
 use portolan_runtime::Tasks;
 use portolan_source::LayerRole;
 use portolan_table::writer::TableBuilderHandle;
-use portolan_table::{
-    LoadState, PublishedRecordSource, PublisherElection, SourceLoad, WildcardDepth, all_named,
-};
+use portolan_table::{LoadState, PublishedRecordSource, PublisherElection, SourceLoad, all_named};
 use tokio::sync::watch;
 
 use super::running::RunningLayer;
@@ -36,16 +34,12 @@ impl ClusterConnection {
                 feed: layer.feed.clone()?,
             })
         };
-        let receiving = |depth| {
-            let layer = layers
-                .iter()
-                .find(|layer| layer.role == LayerRole::Received && layer.wildcard_depth == depth)?;
+        let received = ReceivingLayers::new(|sharing, depth| {
+            let layer = layers.iter().find(|layer| {
+                layer.role == LayerRole::Received(sharing) && layer.wildcard_depth == depth
+            })?;
             Some(layer.id)
-        };
-        let received = ReceivingLayers {
-            any_depth: receiving(WildcardDepth::Any)?,
-            one_label: receiving(WildcardDepth::One)?,
-        };
+        })?;
         let attachment = member.attach(
             with_role(LayerRole::Merged)?,
             with_role(LayerRole::Derived)?,

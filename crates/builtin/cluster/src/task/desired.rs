@@ -6,7 +6,7 @@ use std::time::Instant;
 use portolan_replication::{MemberId, OwnDesiredRecords};
 use portolan_runtime::wait_for_any;
 use portolan_table::{
-    DesiredRecords, DesiredRecordsBySource, RecordSource, RemoteSourceDescription, SourceOrigin,
+    Annotation, DesiredRecords, DesiredRecordsBySource, RecordSource, SourceOrigin,
 };
 use tokio::sync::watch;
 
@@ -148,7 +148,7 @@ fn as_remote(wanted: DesiredRecordsBySource, me: &MemberId) -> DesiredRecordsByS
         let remote = RecordSource::Remote {
             member: me.shared(),
             key,
-            caption: RemoteSourceDescription(SourceOrigin::of(&source).on_host(me.name())),
+            origin: Annotation(SourceOrigin::of(&source).on_host(me.name())),
         };
         (remote, desired)
     });

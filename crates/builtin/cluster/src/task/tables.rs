@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use portolan_replication::{
-    DERIVED_KEY_BIT, LocalRecordChange, RemoteRecordChange, is_derived, shared_wildcard_depth,
+    DERIVED_KEY_BIT, LocalRecordChange, RemoteRecordChange, is_derived, shared_layer_of,
 };
 use portolan_table::{
-    RecordChangeBatch, RecordFeedSubscription, RecordSource, RemoteSourceDescription,
-    SourceRecordsUpdate, WildcardDepth,
+    Annotation, RecordChangeBatch, RecordFeedSubscription, RecordSource, Sharing,
+    SourceRecordsUpdate,
 };
 use tokio::sync::Notify;
 
@@ -92,10 +92,11 @@ impl ClusterTask {
         }
         let mut moved = self.replication.served_remote_records();
         moved.retain(|change| {
-            shared_wildcard_depth(change.key).is_some_and(|depth| {
-                let has_moved = |row| before.layer_for(row, depth) != joined.layer_for(row, depth);
-                change.rows.iter().any(has_moved)
-            })
+            let Some((Sharing::Joined, depth)) = shared_layer_of(change.key) else {
+                return false;
+            };
+            let has_moved = |row| before.layer_for(row, depth) != joined.layer_for(row, depth);
+            change.rows.iter().any(has_moved)
         });
         for layer in &self.tables.layers {
             send_to_table(layer, &moved, joined).await;
@@ -206,16 +207,15 @@ async fn send_to_table(
     }
     let to_updates = |change: &RemoteRecordChange| {
         let rows = &change.rows;
-        let parts = match shared_wildcard_depth(change.key) {
-            Some(depth @ WildcardDepth::Any) => joined.divide(rows, depth, to.received.any_depth),
-            Some(depth @ WildcardDepth::One) => joined.divide(rows, depth, to.received.one_label),
+        let parts = match shared_layer_of(change.key) {
+            Some(shared) => joined.divide(rows, shared, to.received),
             None if is_derived(change.key) => vec![(to.derived.layer, rows.clone())],
             None => vec![(to.written.layer, rows.clone())],
         };
         let source = RecordSource::Remote {
             member: change.member.shared(),
             key: change.key,
-            caption: RemoteSourceDescription(change.origin.on_host(change.member.name())),
+            origin: Annotation(change.origin.on_host(change.member.name())),
         };
         parts
             .into_iter()

@@ -88,7 +88,7 @@ impl ReplicationState {
                 })
             })
         })
-        .filter(|record| !record.row.is_standby())
+        .filter(|record| record.row.is_active())
         .filter(|record| {
             *record.member == self.me
                 || validate::check(record.row, &self.rules.allowed_zones).is_ok()

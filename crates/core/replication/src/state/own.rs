@@ -93,7 +93,7 @@ impl LocalRecordSet {
         self.waiting
             .values()
             .next()
-            .map(|source| source.origin.as_str().into())
+            .map(|source| Arc::clone(&source.origin.title))
     }
 
     /// Returns the limit on shared records.

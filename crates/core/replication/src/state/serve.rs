@@ -94,7 +94,9 @@ pub(super) fn emit_changed(
         let rows = source.map(|source| source.rows.clone()).unwrap_or_default();
         let rows = retain_valid(rows, &rules.allowed_zones, &mut refused);
         if member.served {
-            let origin = source.map_or_else(|| "".into(), |source| source.origin.clone());
+            let origin = source
+                .map(|source| source.origin.clone())
+                .unwrap_or_default();
             emit(id, key, origin, rows, actions);
         }
     }

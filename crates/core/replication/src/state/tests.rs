@@ -129,7 +129,7 @@ impl ReplicationFixture {
 
     /// Returns the held sources as `member/key`.
     fn held(&self) -> Vec<String> {
-        let is_held = |row: &RecordRow| row.hold_reason() == Some(HoldReason::MemberDown);
+        let is_held = |row: &RecordRow| row.state.hold == Some(HoldReason::MemberDown);
         self.table
             .iter()
             .filter(|(_, rows)| rows.iter().all(is_held))
@@ -155,15 +155,14 @@ fn at(last: u8) -> SocketAddr {
 }
 
 fn row(owner: &str, last: u8) -> RecordRow {
-    RecordRow {
-        owner: owner.parse().unwrap(),
-        rdata: at(last).ip().into(),
-        ttl: 60,
-    }
+    RecordRow::new(owner.parse().unwrap(), at(last).ip().into(), 60)
 }
 
 fn source(key: u64) -> SourceRecords {
-    SourceRecords::new("a source".into(), vec![row(&format!("c{key}.lan"), 9)])
+    SourceRecords::new(
+        SourceOrigin::titled("a source"),
+        vec![row(&format!("c{key}.lan"), 9)],
+    )
 }
 
 /// Returns a change that gives a local source one record.
@@ -174,7 +173,7 @@ fn local(key: u64) -> LocalRecordChange {
 
 /// Returns a change that withdraws a local source.
 fn gone(key: u64) -> LocalRecordChange {
-    let origin = "a source".into();
+    let origin = SourceOrigin::titled("a source");
     LocalRecordChange {
         key,
         origin,

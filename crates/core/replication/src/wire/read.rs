@@ -6,8 +6,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use portolan_proto::{Name, Rdata};
 use portolan_table::{
-    DesiredRecord, DesiredRecordsBySource, MAX_PROPERTIES, MAX_PROPERTY_LENGTH, ProviderProperties,
-    PublishPrecedence, RecordPriority, RecordRow, RecordSource, RemoteSourceDescription,
+    Annotation, DesiredRecord, DesiredRecordsBySource, MAX_PROPERTIES, MAX_PROPERTY_LENGTH,
+    ProviderProperties, PublishPrecedence, RecordPriority, RecordRow, RecordSource, SourceOrigin,
 };
 use portolan_targets::{HealthBallot, MAX_VOTES};
 
@@ -17,7 +17,7 @@ use super::{
     HealthBallotMessage, HealthBallotPoll, HeldRecordSet, LeaveNotice, MAX_ENTRIES, MAX_EPOCH,
     MAX_ORIGIN, MAX_ROWS, MAX_VERSION, PROTOCOL, RecordSetChange, RecordSetDelta, RecordSetRequest,
     RecordSetSnapshot, RecordSetVersion, RestartNotice, SourceRecords, WireError, ZoneAnnouncement,
-    kind, op,
+    kind, op, ttl_field,
 };
 use crate::member::{MAX_NAME, MemberId, ShortMemberId};
 use crate::wire::ZoneVersion;
@@ -262,13 +262,19 @@ impl<'a> WireReader<'a> {
     fn read_row(&mut self) -> Result<Option<RecordRow>, WireError> {
         let owner = self.read_name()?;
         let rtype = self.read_octet()?;
-        let ttl = u32::try_from(self.read_number()?).map_err(|_| WireError::Number)?;
+        let field = u32::try_from(self.read_number()?).map_err(|_| WireError::Number)?;
+        let (ttl, state) = ttl_field::decode(field);
         let Some(rdata) = self.read_rdata(rtype)? else {
             let length = self.read_count(1, usize::MAX)?;
             self.take(length)?;
             return Ok(None);
         };
-        Ok(Some(RecordRow { owner, rdata, ttl }))
+        Ok(Some(RecordRow {
+            owner,
+            rdata,
+            ttl,
+            state,
+        }))
     }
 
     /// Reads the data of a record, or returns `None` if its type is unknown.
@@ -283,7 +289,7 @@ impl<'a> WireReader<'a> {
     }
 
     fn read_source_records(&mut self) -> Result<SourceRecords, WireError> {
-        let origin = self.read_text(MAX_ORIGIN)?.into();
+        let origin = SourceOrigin::titled(self.read_text(MAX_ORIGIN)?);
         let count = self.read_count(MIN_ROW, self.rows_left)?;
         if count == 0 {
             return Err(WireError::Source);
@@ -429,7 +435,7 @@ impl<'a> WireReader<'a> {
             let source = RecordSource::Remote {
                 member: from.shared(),
                 key,
-                caption: RemoteSourceDescription(origin.into()),
+                origin: Annotation(SourceOrigin::titled(origin)),
             };
             wanted.insert(source, records.into());
         }

@@ -128,12 +128,8 @@ fn the_size_estimate_of_a_source_is_a_tight_upper_bound() {
         Rdata::Cname(name("alias")),
         Rdata::Ptr(name("host")),
     ] {
-        let row = RecordRow {
-            owner: name("owner"),
-            rdata,
-            ttl: u32::MAX,
-        };
-        let source = SourceRecords::new("a source".into(), vec![row; 100]);
+        let row = RecordRow::new(name("owner"), rdata, u32::MAX);
+        let source = SourceRecords::new(SourceOrigin::titled("a source"), vec![row; 100]);
         let octets = RecordSetChange::Put(7, source.clone()).encode().len();
         let weight = source.encoded_size();
         assert!(
@@ -266,7 +262,7 @@ fn op() -> impl Strategy<Value = RecordSetChange> {
 
 fn source_records() -> impl Strategy<Value = SourceRecords> {
     ("[a-zé ]{0,20}", vec(row(), 1..4))
-        .prop_map(|(origin, rows)| SourceRecords::new(origin.into(), rows))
+        .prop_map(|(origin, rows)| SourceRecords::new(SourceOrigin::titled(&origin), rows))
 }
 
 fn row() -> impl Strategy<Value = RecordRow> {
@@ -276,7 +272,15 @@ fn row() -> impl Strategy<Value = RecordRow> {
         name().prop_map(Rdata::Cname),
         name().prop_map(Rdata::Ptr),
     ];
-    (name(), rdata, any::<u32>()).prop_map(|(owner, rdata, ttl)| RecordRow { owner, rdata, ttl })
+    (name(), rdata, any::<u32>()).prop_map(|(owner, rdata, field)| {
+        let (ttl, state) = ttl_field::decode(field);
+        RecordRow {
+            owner,
+            rdata,
+            ttl,
+            state,
+        }
+    })
 }
 
 fn name() -> impl Strategy<Value = Name> {

@@ -9,7 +9,7 @@ use portolan_table::{DesiredRecord, ProviderProperties, PublishPrecedence, Recor
 use super::{
     AntiEntropyDigestEntry, ClusterMessage, DesiredRecordsMessage, HealthBallotMessage,
     HeldRecordSet, MAX_ORIGIN, PROTOCOL, RecordSetChange, RecordSetVersion, SourceRecords,
-    ZoneAnnouncement, kind, op,
+    ZoneAnnouncement, kind, op, ttl_field,
 };
 use crate::member::MemberId;
 
@@ -351,7 +351,7 @@ fn write_set_version(out: &mut Vec<u8>, stamp: RecordSetVersion) {
 }
 
 fn write_source_records(out: &mut Vec<u8>, source: &SourceRecords) {
-    write_text(out, source.origin.as_str());
+    write_text(out, &source.origin.title);
     write_count(out, source.row_count());
     for row in &source.rows {
         write_row(out, row);
@@ -364,7 +364,7 @@ fn write_source_records(out: &mut Vec<u8>, source: &SourceRecords) {
 fn write_row(out: &mut Vec<u8>, row: &RecordRow) {
     out.extend_from_slice(row.owner.as_wire());
     out.push(type_of(&row.rdata));
-    write_number(out, u64::from(row.ttl));
+    write_number(out, u64::from(ttl_field::encode(row)));
     row.rdata.write_to(out);
 }
 

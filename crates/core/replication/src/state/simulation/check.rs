@@ -216,7 +216,7 @@ impl ClusterSimulation<'_> {
             last = Some(id);
             let owner = index(id).unwrap();
             let since = process.offline.get(&owner).copied().unwrap_or(0);
-            let is_held = rows.iter().all(RecordRow::is_standby) && self.may_hold(viewer, owner);
+            let is_held = !rows.iter().any(RecordRow::is_active) && self.may_hold(viewer, owner);
             if !process.online.contains_key(&owner) && since + hold < self.now && !is_held {
                 let text = format!("{} serves {key} of {id}, which is not there", process.id);
                 self.fail(text);

@@ -54,7 +54,7 @@ impl ClusterSimulation<'_> {
             .collect();
         for change in actions.changes {
             let is_handed_over = !owner.served.contains(&change.member)
-                && change.rows.iter().all(RecordRow::is_standby);
+                && !change.rows.iter().any(RecordRow::is_active);
             let has_left = owner.left.contains(&change.member) && !is_handed_over;
             let key = (change.member, change.key);
             let is_old = has_left && !change.rows.is_empty() && !owner.table.contains_key(&key);

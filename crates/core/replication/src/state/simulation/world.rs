@@ -362,11 +362,11 @@ impl<'a> ClusterSimulation<'a> {
     fn change(&mut self, host: usize, key: u64, starts: bool) {
         self.started += 1;
         let [high, low] = u16::try_from(self.started % 60_000).unwrap().to_be_bytes();
-        let row = RecordRow {
-            owner: format!("c{key}.lan").parse().unwrap(),
-            rdata: IpAddr::V4(Ipv4Addr::new(10, 1, high, low)).into(),
-            ttl: 60,
-        };
+        let row = RecordRow::new(
+            format!("c{key}.lan").parse().unwrap(),
+            IpAddr::V4(Ipv4Addr::new(10, 1, high, low)).into(),
+            60,
+        );
         if starts {
             self.containers[host].insert(key, vec![row]);
         } else if self.containers[host].remove(&key).is_none() {
@@ -396,7 +396,7 @@ impl<'a> ClusterSimulation<'a> {
             } else {
                 owner.local_rows.insert(*key, rows.clone());
             }
-            let origin = format!("container {key}").into();
+            let origin = portolan_table::SourceOrigin::titled(&format!("container {key}"));
             changes.push(LocalRecordChange {
                 key: *key,
                 origin,

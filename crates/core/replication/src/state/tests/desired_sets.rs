@@ -1,8 +1,8 @@
 //! Tests of the desired sets that publishers get from other members.
 
 use portolan_table::{
-    DesiredRecord, DesiredRecordsBySource, PeerPublishState, PublishJobLeader, PublishJobOffers,
-    PublishPrecedence, RecordPriority, RecordSource, RemoteSourceDescription,
+    Annotation, DesiredRecord, DesiredRecordsBySource, PeerPublishState, PublishJobLeader,
+    PublishJobOffers, PublishPrecedence, RecordPriority, RecordSource, SourceOrigin,
 };
 
 use super::*;
@@ -172,7 +172,9 @@ fn others(fixture: &mut ReplicationFixture) -> PeerPublishState {
 
 /// Returns a desired set with one name and an offer for the job.
 fn desired_set(from: &MemberId, version: u64, is_able: bool) -> ClusterMessage {
-    let RecordRow { owner, rdata, ttl } = row("app.example.org", 1);
+    let RecordRow {
+        owner, rdata, ttl, ..
+    } = row("app.example.org", 1);
     let record = DesiredRecord {
         name: owner,
         data: vec![rdata],
@@ -186,7 +188,7 @@ fn desired_set(from: &MemberId, version: u64, is_able: bool) -> ClusterMessage {
     let source = RecordSource::Remote {
         member: from.shared(),
         key: 0,
-        caption: RemoteSourceDescription("app".into()),
+        origin: Annotation(SourceOrigin::titled("app")),
     };
     ClusterMessage::DesiredSet(DesiredRecordsMessage {
         from: from.clone(),

@@ -23,10 +23,7 @@ fn records_are_held_with_a_short_ttl_until_the_limit() {
         let (mut fixture, a) = after(ending, HostResponse::Refused);
         let actions = fixture.advance(LIMIT_MS - 1);
         assert_eq!(fixture.held(), ["a/7"]);
-        assert_eq!(
-            fixture.table[&(a.clone(), 7)][0].clone().without_hold().ttl,
-            5
-        );
+        assert_eq!(fixture.table[&(a.clone(), 7)][0].ttl, 5);
         assert!(fixture.replication.member_statuses(fixture.now)[1].is_held);
         let held = ReplicationNotice::Held {
             member: a,

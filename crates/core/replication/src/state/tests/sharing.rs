@@ -119,7 +119,7 @@ fn sources_beyond_the_limit_wait_for_room() {
 fn oversized_source_is_reported_and_does_not_block_others() {
     let mut fixture = ReplicationFixture::new();
     let mut large = local(1);
-    large.origin = "the large one".into();
+    large.origin = SourceOrigin::titled("the large one");
     large.rows = vec![row("a", 1); 10];
     let actions = fixture.local(vec![large, local(2), local(3)]);
     assert_eq!(limit_notices(&actions), []);
@@ -272,7 +272,7 @@ fn own_rows_are_validated_except_for_allowed_zones() {
     });
     let mut mixed = local(1);
     mixed.rows = vec![row("web.example", 1), row("*", 1)];
-    mixed.origin = "é".repeat(150).into();
+    mixed.origin = SourceOrigin::titled(&"é".repeat(150));
     let actions = fixture.local(vec![mixed]);
     assert!(matches!(
         &actions.notices[..],
@@ -284,7 +284,7 @@ fn own_rows_are_validated_except_for_allowed_zones() {
     let RecordSetChange::Put(1, source) = &gossiped.ops[0] else {
         panic!("{gossiped:?}");
     };
-    assert_eq!((source.rows.len(), source.origin.as_str().len()), (1, 200));
+    assert_eq!((source.rows.len(), source.origin.title.len()), (1, 200));
 }
 
 #[test]

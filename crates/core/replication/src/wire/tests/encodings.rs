@@ -3,7 +3,7 @@
 //! A change that fails one of these tests breaks the rolling upgrade.
 
 use portolan_table::{
-    DesiredRecord, HoldReason, PublishPrecedence, RecordSource, RemoteSourceDescription,
+    Annotation, DesiredRecord, HoldReason, PublishPrecedence, RecordSource, SourceOrigin,
 };
 
 use super::*;
@@ -173,7 +173,7 @@ fn records_to_publish_keep_their_encoding_and_have_the_lowest_kind_that_carries_
         let source = RecordSource::Remote {
             member: a().shared(),
             key: 0,
-            caption: RemoteSourceDescription("web".into()),
+            origin: Annotation(SourceOrigin::titled("web")),
         };
         let set = DesiredRecordsMessage {
             from: a(),
@@ -212,11 +212,7 @@ fn frame(kind: u8, fields: Vec<u8>) -> Vec<u8> {
 
 /// Returns a source with a record of each type, and with each mark.
 fn source() -> SourceRecords {
-    let row = |rdata| RecordRow {
-        owner: "w".parse().unwrap(),
-        rdata,
-        ttl: 60,
-    };
+    let row = |rdata| RecordRow::new("w".parse().unwrap(), rdata, 60);
     let address = row(Rdata::A([192, 0, 2, 1].into()));
     let rows = vec![
         address.clone(),
@@ -225,9 +221,9 @@ fn source() -> SourceRecords {
         row(Rdata::Ptr("t".parse().unwrap())),
         address.clone().standby(),
         address.clone().down(),
-        address.held(HoldReason::EngineAway),
+        address.held(HoldReason::SourceAway),
     ];
-    SourceRecords::new("web".into(), rows)
+    SourceRecords::new(SourceOrigin::titled("web"), rows)
 }
 
 fn a() -> MemberId {
