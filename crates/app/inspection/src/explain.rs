@@ -311,11 +311,11 @@ fn raised_cause<'a>(
     cause: &AnswerCause,
 ) -> Option<&'a ServerProblemItem> {
     let stands_for_cause = |problem: &&ServerProblemItem| match &facts.local.hold {
-        Some((HoldReason::EngineAway, _)) if problem.is_kind(DOCKER_AWAY) => {
-            facts.local.owners.iter().any(|owner| owner.here)
+        Some((HoldReason::SourceAway, held)) if problem.is_kind(DOCKER_AWAY) => {
+            held.source_kind().is_workload && facts.local.owners.iter().any(|owner| owner.here)
         }
-        Some((HoldReason::MemberDown, host)) if problem.is_kind(MEMBER_FAILED) => {
-            problem.subject == *host
+        Some((HoldReason::MemberDown, owner)) if problem.is_kind(MEMBER_FAILED) => {
+            problem.subject == owner.host
         }
         _ if problem.is_kind(MEMBER_FAILED) && *cause == AnswerCause::MemberAway => facts
             .missing

@@ -58,7 +58,7 @@ pub(crate) fn rows(household: &Household) -> Vec<RecordRow> {
         rows.extend(
             values
                 .chain(pointers)
-                .map(|(owner, rdata)| RecordRow { owner, rdata, ttl }),
+                .map(|(owner, rdata)| RecordRow::new(owner, rdata, ttl)),
         );
     }
     rows

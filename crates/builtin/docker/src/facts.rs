@@ -167,12 +167,7 @@ impl WorkloadKind {
             Self::Container => &CONTAINER,
             Self::Service => &SERVICE,
         };
-        RecordSource::Local(LocalSource {
-            kind,
-            group: member,
-            id,
-            name,
-        })
+        RecordSource::Local(LocalSource::new(kind, member, name).with_id(id))
     }
 
     /// Returns the kind, the ID and the name of a source, if it is a container or a service.

@@ -234,11 +234,11 @@ impl ActivePool {
         let PoolAnswer { addresses, ttl, .. } = &self.answer;
         let mut rows = Vec::new();
         for name in &self.pool.names {
-            rows.extend(addresses.iter().map(|&address| RecordRow {
-                owner: name.clone(),
-                rdata: address.into(),
-                ttl: *ttl,
-            }));
+            rows.extend(
+                addresses
+                    .iter()
+                    .map(|&address| RecordRow::new(name.clone(), address.into(), *ttl)),
+            );
             rows.extend(
                 addresses
                     .is_empty()

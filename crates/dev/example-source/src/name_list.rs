@@ -93,7 +93,7 @@ impl NameSource for NameList {
 
     fn layers(&self) -> Vec<SourceLayer> {
         vec![SourceLayer {
-            role: LayerRole::Shared,
+            role: LayerRole::Shared(portolan_table::Sharing::Joined),
             ..SourceLayer::default()
         }]
     }
@@ -116,11 +116,7 @@ impl NameSource for NameList {
         let path: Arc<str> = self.path.to_string_lossy().into();
         let rows = names
             .iter()
-            .map(|name| RecordRow {
-                owner: name.clone(),
-                rdata: self.address.into(),
-                ttl: TTL,
-            })
+            .map(|name| RecordRow::new(name.clone(), self.address.into(), TTL))
             .collect();
         let update = SourceRecordsUpdate {
             layer: context.layer(),

@@ -8,10 +8,11 @@ use portolan_config::Located;
 use portolan_console::ConsolePlugin;
 use portolan_corefile::diagnostic::Diagnostics;
 use portolan_daemon::{Plugin, PluginBlock, PluginServices};
+use portolan_inspection::records::owner::owner;
 use portolan_proto::Name;
 use portolan_runtime::Tasks;
 use portolan_table::writer::TableBuilderHandle;
-use portolan_table::{OriginWorkload, RecordSource};
+use portolan_table::{RecordSource, SourceKind};
 
 use crate::directive::{HistorySettings, HistoryStorage, QueryLogDirective};
 use crate::recording::exclusions::ExcludedQueries;
@@ -105,11 +106,13 @@ async fn find_container(builder: TableBuilderHandle, name: Name) -> Option<Strin
 fn container_name(source: &RecordSource) -> Option<String> {
     match source {
         RecordSource::Local(_) => Some(source.workload()?.name.to_string()),
-        RecordSource::Remote { caption, .. } => Some(match caption.0.container() {
-            Some(OriginWorkload { name, id, .. }) => {
-                format!("{name} ({id}) on {}", source.remote_host()?)
+        RecordSource::Remote { origin, .. } => {
+            if let Some(container) = origin.0.of_kind(SourceKind::CONTAINER_WORD) {
+                let host = source.remote_host()?;
+                return Some(format!("{} ({}) on {host}", container.name, container.id));
             }
-            None => caption.0.workload().map(|_| source.to_string())?,
-        }),
+            let is_workload = owner(source, "").source_kind().is_workload;
+            is_workload.then(|| source.to_string())
+        }
     }
 }

@@ -139,8 +139,9 @@ fn read_sites(
             let site = sites.entry(key).or_insert_with(|| SiteItem {
                 name: display_name(&name),
                 addresses: Vec::new(),
-                url: details
-                    .site_port
+                url: row
+                    .source
+                    .site_port()
                     .and_then(|port| site_url(&record.name, port.number, port.is_https)),
                 reason: record
                     .reason

@@ -81,8 +81,8 @@ pub struct LocalNameFacts {
     /// The Kubernetes objects that have lost the addresses in the answer, each with the time for
     /// which those addresses are still served.
     pub(crate) held: Vec<(RecordProvenance, Duration)>,
-    /// The reason why records in the answer are held, if they are, and the host that they come from.
-    pub(crate) hold: Option<(HoldReason, String)>,
+    /// The reason why records in the answer are held, if they are, and their source.
+    pub(crate) hold: Option<(HoldReason, RecordProvenance)>,
     /// The macvlan or ipvlan network of the name's only container and its address there, if the name
     /// points elsewhere.
     pub(crate) lan_address: Option<(String, IpAddr)>,

@@ -46,6 +46,15 @@ pub static AUTHOR: SourceKind = SourceKind {
     ..SourceKind::CONFIG
 };
 
+/// A source of another member, of which only the title is known. That is its name, and includes the member.
+pub static OTHER: SourceKind = SourceKind {
+    word: "other",
+    label: "source",
+    noun: "source",
+    phrase: |source| source.name().to_owned(),
+    ..SourceKind::ITEM
+};
+
 /// Iterates over the kinds that the list of sources has.
 pub(crate) fn of_listed_sources() -> impl Iterator<Item = &'static SourceKind> {
     source_definitions()
@@ -55,14 +64,17 @@ pub(crate) fn of_listed_sources() -> impl Iterator<Item = &'static SourceKind> {
 }
 
 fn all() -> impl Iterator<Item = &'static SourceKind> {
-    of_listed_sources().chain([&SourceKind::CONFIG, &ZONE, &ETCD_KEY, &AUTHOR])
+    of_listed_sources().chain([&SourceKind::CONFIG, &ZONE, &ETCD_KEY, &AUTHOR, &OTHER])
 }
 
 /// Returns the kind with this word. One that only a later release knows is treated as a file.
 pub(crate) fn find(word: &str) -> &'static SourceKind {
-    all()
-        .find(|kind| kind.word == word)
-        .unwrap_or(&SourceKind::FILE)
+    known(word).unwrap_or(&SourceKind::FILE)
+}
+
+/// Returns the kind with this word, if this release has it.
+pub(crate) fn known(word: &str) -> Option<&'static SourceKind> {
+    all().find(|kind| kind.word == word)
 }
 
 pub(super) fn owner_words() -> BTreeSet<&'static str> {

@@ -73,7 +73,8 @@ impl RecordProvenance {
             file: self.file.clone(),
             line: self.line,
             router: self.router.clone(),
-            site_port: None,
+            place: None,
+            link: None,
             author: self.author.clone(),
             host: (!self.here).then(|| self.host.clone()),
         };

@@ -83,9 +83,8 @@ impl TableRecordsOfName<'_> {
             return Some(UnservedRecordReason::EarlierStage);
         }
         let entries = self.snapshot.find(self.owner.as_wire());
-        let mut derived = block.layers.iter().filter(|layer| layer.is_derived);
-        if row.held.is_some() && derived.any(|layer| entries.is_superseded(row.layer, layer.layer))
-        {
+        let own = block.layers.iter().find(|layer| layer.layer == row.layer);
+        if row.held.is_some() && own.is_some_and(|own| own.is_superseded(&block.layers, entries)) {
             return Some(UnservedRecordReason::Held);
         }
         let is_owner = qname == self.owner;

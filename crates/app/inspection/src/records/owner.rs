@@ -1,9 +1,7 @@
 //! Converts record sources into the owner descriptions shown to users.
 
-use std::sync::Arc;
-
 use portolan_table::change_history::ChangeLogEntry;
-use portolan_table::{LocalSource, RecordSource, SourceDetails, SourceKind, SourceOrigin};
+use portolan_table::{RecordSource, SourceDetails, SourceKind, SourceOrigin};
 
 use crate::items::{NameChangeItem, NameChangeKind, RecordProvenance, kinds};
 use crate::text::format_timestamp;
@@ -17,37 +15,28 @@ pub fn owner(source: &RecordSource, host: &str) -> RecordProvenance {
 /// Returns the kind and the details of a source of this member or of another.
 pub(crate) fn describe(source: &RecordSource) -> (&'static SourceKind, SourceDetails) {
     match source {
-        RecordSource::Local(source) => (source.kind, (source.kind.details)(source)),
-        RecordSource::Remote { caption, .. } => {
-            remote_details(&caption.0, source.remote_host().unwrap_or_default())
+        RecordSource::Local(source) => (source.kind, source.details()),
+        RecordSource::Remote { origin, .. } => {
+            let (kind, mut details) = describe_origin(&origin.0);
+            details.host = source.remote_host().map(str::to_owned);
+            (kind, details)
         }
     }
 }
 
-/// Reads the kind and the details of a source from the title that its member has sent.
-fn remote_details(origin: &SourceOrigin, member: &str) -> (&'static SourceKind, SourceDetails) {
-    let title = origin
-        .as_str()
-        .strip_suffix(&format!(" on {member}"))
-        .unwrap_or(origin.as_str());
-    let (kind, name) = kinds::of_listed_sources()
-        .filter_map(|kind| Some((kind, title.strip_prefix(kind.label)?.strip_prefix(' ')?)))
-        .max_by_key(|(kind, _)| kind.label.len())
-        .unwrap_or((&SourceKind::CONFIG, ""));
-    let (name, id) = origin
-        .workload()
-        .map_or((name, ""), |workload| (&*workload.name, &*workload.id));
-    let source = LocalSource {
-        kind,
-        group: Arc::default(),
-        id: id.into(),
-        name: name.into(),
-    };
+/// Describes a source of another member. Only its title is known if that member has release 0.3.0, or a kind
+/// of source that this release lacks.
+fn describe_origin(origin: &SourceOrigin) -> (&'static SourceKind, SourceDetails) {
+    if let Some(item) = &origin.item
+        && let Some(kind) = kinds::known(&item.kind)
+    {
+        return (kind, item.as_source(kind).details());
+    }
     let details = SourceDetails {
-        host: Some(member.to_owned()),
-        ..(kind.details)(&source)
+        name: Some(origin.title.to_string()),
+        ..SourceDetails::default()
     };
-    (kind, details)
+    (&kinds::OTHER, details)
 }
 
 /// Converts a change log entry to a list item. `host` is the name of this host.
@@ -68,7 +57,7 @@ pub fn change_item(entry: &ChangeLogEntry, host: &str) -> NameChangeItem {
 #[cfg(test)]
 mod tests {
     use portolan_docker::WorkloadKind;
-    use portolan_table::RemoteSourceDescription;
+    use portolan_table::Annotation;
 
     use super::*;
 
@@ -78,11 +67,12 @@ mod tests {
             WorkloadKind::Container.source(member.into(), "3f2a9c1b7e44aaaa".into(), "web".into())
         };
         let file = |word, path: &str| RecordSource::file(kinds::find(word), path.into());
-        let remote = |caption: &str| RecordSource::Remote {
+        let on_attic = |origin: SourceOrigin| RecordSource::Remote {
             member: "attic#00c0ffee00c0ffee".into(),
             key: 1,
-            caption: RemoteSourceDescription(caption.into()),
+            origin: Annotation(origin.on_host("attic")),
         };
+        let remote = |source| on_attic(SourceOrigin::of(&source));
         for (source, expected) in [
             (
                 container("unix:///var/run/docker.sock"),
@@ -93,14 +83,15 @@ mod tests {
                 "container web on 192.0.2.9:2375",
             ),
             (
-                remote("container app (3f2a9c1b7e44) on attic"),
-                "container app on attic",
+                remote(container("tcp://192.0.2.9:2375")),
+                "container web on attic",
             ),
             (
-                remote("Traefik file /x/nas.yml on attic"),
-                "nas.yml on attic",
+                on_attic(SourceOrigin::titled("container app (3f2a9c1b7e44)")),
+                "container app (3f2a9c1b7e44) on attic",
             ),
-            (remote("configuration"), "the configuration of attic"),
+            (remote(file("traefik", "/x/nas.yml")), "nas.yml on attic"),
+            (remote(RecordSource::config()), "the configuration of attic"),
             (file("hosts", "/etc/hosts"), "/etc/hosts"),
             (file("traefik", "/etc/traefik/nas.yml"), "nas.yml"),
             (RecordSource::config(), "the configuration"),

@@ -779,7 +779,7 @@ impl InventoryFixture {
                 );
             } else {
                 let line = |row: &RecordRow| {
-                    let is_standby = row.clone().without_hold().is_standby();
+                    let is_standby = row.state.standing != portolan_table::RowStanding::Active;
                     format!(
                         "{}{}",
                         row.owner,
@@ -841,7 +841,7 @@ fn holds(actions: &ContainerInventoryActions) -> Vec<Option<HoldReason>> {
     actions
         .changes
         .iter()
-        .map(|change| change.rows[0].hold_reason())
+        .map(|change| change.rows[0].state.hold)
         .collect()
 }
 

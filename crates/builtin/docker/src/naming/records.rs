@@ -387,11 +387,10 @@ impl ContainerRecords {
         }
         let mut rows = Vec::with_capacity(names().count() * data.len());
         for owner in names() {
-            rows.extend(data.iter().map(|rdata| RecordRow {
-                owner: owner.clone(),
-                rdata: rdata.clone(),
-                ttl,
-            }));
+            rows.extend(
+                data.iter()
+                    .map(|rdata| RecordRow::new(owner.clone(), rdata.clone(), ttl)),
+            );
         }
         rows
     }
@@ -411,10 +410,12 @@ impl ContainerRecords {
         };
         self.addresses(host_ips)
             .iter()
-            .map(|&address| RecordRow {
-                owner: Name::reverse(address),
-                rdata: Rdata::Ptr(name.clone()),
-                ttl: self.ttl.unwrap_or(config.settings.ttl),
+            .map(|&address| {
+                RecordRow::new(
+                    Name::reverse(address),
+                    Rdata::Ptr(name.clone()),
+                    self.ttl.unwrap_or(config.settings.ttl),
+                )
             })
             .collect()
     }

@@ -9,7 +9,9 @@ use portolan_health::{HealthProbe, HealthProber};
 use portolan_host_network::host_addresses;
 use portolan_problems::ProblemReporter;
 use portolan_proto::{Name, Rdata};
-use portolan_table::{LocalSource, RecordRow, RecordSource, SourceRecordsUpdate, TableLayerId};
+use portolan_table::{
+    LocalSource, RecordRow, RecordSource, RowStanding, SourceRecordsUpdate, TableLayerId,
+};
 use tokio::sync::watch;
 
 use crate::config::DockerConfig;
@@ -354,7 +356,7 @@ fn interface_addresses() -> Vec<IpAddr> {
 /// (fallback) record. A record that is only held is still checked.
 fn address_of(row: &RecordRow) -> Option<IpAddr> {
     match row.rdata {
-        _ if row.clone().without_hold().is_standby() => None,
+        _ if row.state.standing != RowStanding::Active => None,
         Rdata::A(v4) => Some(v4.into()),
         Rdata::Aaaa(v6) => Some(v6.into()),
         Rdata::Cname(_) | Rdata::Ptr(_) => None,

@@ -135,7 +135,7 @@ impl HostNames {
 fn rows(name: &Name, addresses: &[IpAddr], ttl: u32, has_reverse: bool) -> Vec<RecordRow> {
     let mut rows = Vec::new();
     for &address in addresses {
-        let mut add = |owner, rdata| rows.push(RecordRow { owner, rdata, ttl });
+        let mut add = |owner, rdata| rows.push(RecordRow::new(owner, rdata, ttl));
         add(name.clone(), Rdata::from(address));
         if has_reverse {
             add(Name::reverse(address), Rdata::Ptr(name.clone()));

@@ -74,7 +74,7 @@ pub(super) fn decide(
 pub(super) fn mark(hold: Option<Hold>, context: &VerdictContext<'_>) -> Option<HoldReason> {
     let is_marked = |hold: &Hold| hold.is_stored() || !context.config.settings.is_linger_explicit;
     if context.engine.is_away {
-        Some(HoldReason::EngineAway)
+        Some(HoldReason::SourceAway)
     } else {
         hold.filter(is_marked).map(|hold| hold.reason)
     }
@@ -97,13 +97,13 @@ impl Hold {
     /// stopped long ago.
     pub(crate) fn stored(now: Instant) -> Self {
         Self {
-            reason: HoldReason::EngineAway,
+            reason: HoldReason::SourceAway,
             until: now,
         }
     }
 
     pub(crate) fn is_stored(self) -> bool {
-        self.reason == HoldReason::EngineAway
+        self.reason == HoldReason::SourceAway
     }
 
     /// Gives the container time to start, because the engine is back. After a mere reconnect its

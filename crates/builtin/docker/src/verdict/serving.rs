@@ -178,7 +178,7 @@ impl Verdict {
                 .hold()
                 .is_some_and(|hold| hold.reason == HoldReason::Stopped);
         match last {
-            Some(last) if may_restart && served.mark != Some(HoldReason::EngineAway) => {
+            Some(last) if may_restart && served.mark != Some(HoldReason::SourceAway) => {
                 last.priority
             }
             _ => RecordPriority::of(self.yields(served), served.mark),

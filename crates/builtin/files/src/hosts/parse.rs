@@ -250,11 +250,9 @@ impl<'a> HostsParser<'a> {
     /// Adds the address row and the PTR row for one name.
     fn add_host(&mut self, address: IpAddr, name: Name) {
         let ttl = self.options.ttl;
-        self.parsed.rows.push(RecordRow {
-            owner: name.clone(),
-            rdata: address.into(),
-            ttl,
-        });
+        self.parsed
+            .rows
+            .push(RecordRow::new(name.clone(), address.into(), ttl));
         // A wildcard is not a host, so it gets no PTR row.
         if !self.options.reverse || name.is_wildcard() {
             return;
@@ -264,11 +262,11 @@ impl<'a> HostsParser<'a> {
         let count = self.pointers.entry(address).or_insert(0);
         if usize::from(*count) < MAX_NAMES_PER_POINTER {
             *count += 1;
-            self.parsed.rows.push(RecordRow {
-                owner: Name::reverse(address),
-                rdata: Rdata::Ptr(name),
+            self.parsed.rows.push(RecordRow::new(
+                Name::reverse(address),
+                Rdata::Ptr(name),
                 ttl,
-            });
+            ));
         }
     }
 }

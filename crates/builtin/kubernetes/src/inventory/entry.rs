@@ -191,11 +191,11 @@ impl TrackedKubeObject {
             let known = data
                 .iter()
                 .filter(|it| data.len() == 1 || !unknown.contains(it));
-            rows.extend(known.map(|rdata| RecordRow {
-                owner: name.clone(),
-                rdata: rdata.clone(),
-                ttl: ttl.unwrap_or_default(),
-            }));
+            rows.extend(
+                known.map(|rdata| {
+                    RecordRow::new(name.clone(), rdata.clone(), ttl.unwrap_or_default())
+                }),
+            );
             if data.is_empty() {
                 rows.push(RecordRow::placeholder(name.clone()));
             }

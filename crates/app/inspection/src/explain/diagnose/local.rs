@@ -35,8 +35,10 @@ impl LocalNameFacts {
             None => QueryDiagnosis::new(AnswerCause::Known, title, self.attribution("")),
         };
         match &self.hold {
-            Some((reason, host)) => QueryDiagnosis::new(AnswerCause::Held, found.title, found.text)
-                .with_remedy(hold::remedy(*reason, host)),
+            Some((reason, owner)) => {
+                QueryDiagnosis::new(AnswerCause::Held, found.title, found.text)
+                    .with_remedy(hold::remedy(*reason, owner))
+            }
             None if let Some((network, address)) = &self.lan_address => found.with_remedy(format!(
                 "The container has its own address, {address}. To point the name there, add the \
                  label portolan.target=container:{network}."
@@ -72,7 +74,7 @@ impl LocalNameFacts {
         sentences.extend(
             self.hold
                 .iter()
-                .map(|(reason, host)| hold::describe(*reason, host)),
+                .map(|(reason, owner)| hold::describe(*reason, owner)),
         );
         sentences.join(" ")
     }

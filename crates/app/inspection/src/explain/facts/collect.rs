@@ -126,7 +126,7 @@ impl CollectedQueryFacts {
         facts.local.hold = rows
             .iter()
             .filter(|entry| entry.row.hidden.is_none() && facts.local.owners.contains(&entry.owner))
-            .find_map(|entry| Some((entry.row.held?, entry.owner.host.clone())));
+            .find_map(|entry| Some((entry.row.held?, entry.owner.clone())));
         if let [owner] = &facts.local.owners[..] {
             let of_owner = rows.iter().find(|entry| entry.owner == *owner);
             facts.local.lan_address = source_matches

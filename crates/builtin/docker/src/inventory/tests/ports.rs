@@ -118,7 +118,7 @@ fn a_stopped_container_at_the_second_address_yields_to_a_running_one() {
         .rows
         .values()
         .flatten()
-        .filter(|row| !row.is_standby())
+        .filter(|row| row.is_active())
         .map(|row| &row.rdata)
         .collect();
     assert_eq!(active, [&Rdata::from(ip(FIRST))]);

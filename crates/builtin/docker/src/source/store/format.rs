@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use portolan_proto::{Name, Rdata};
 use portolan_runtime::clock::TimeOfDay;
-use portolan_table::{HoldReason, RecordRow, RecordSource};
+use portolan_table::{HoldReason, RecordRow, RecordSource, RowStanding};
 use serde::{Deserialize, Serialize};
 
 use crate::config::DockerConfig;
@@ -240,11 +240,7 @@ impl StoredEngine {
                 StoredTarget::Address(address) => Rdata::from(*address),
                 StoredTarget::Alias(name) => Rdata::Cname(name.parse().ok()?),
             };
-            Some(RecordRow {
-                owner,
-                rdata,
-                ttl: config.settings.ttl,
-            })
+            Some(RecordRow::new(owner, rdata, config.settings.ttl))
         };
         let sources = self.sources.iter().map(|stored| {
             let rows = stored
@@ -252,7 +248,7 @@ impl StoredEngine {
                 .iter()
                 .filter_map(row)
                 .map(|row| if stored.standby { row.standby() } else { row })
-                .map(|row| row.held(HoldReason::EngineAway));
+                .map(|row| row.held(HoldReason::SourceAway));
             let source = stored.kind.source(
                 Arc::clone(&config.member),
                 Arc::from(&*stored.id),
@@ -282,7 +278,7 @@ impl StoredSource {
             id: id.to_string(),
             name: name.to_string(),
             layer,
-            standby: rows.first()?.clone().without_hold().is_standby(),
+            standby: rows.first()?.state.standing != RowStanding::Active,
             records: rows.iter().filter_map(record).collect(),
         })
     }

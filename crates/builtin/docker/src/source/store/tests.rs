@@ -21,12 +21,8 @@ fn version_1_is_read_whole_and_written_the_same() {
     let stored = engine("nas", 0).unwrap();
     let config = config(&HOST);
     let rows = stored.rows(&config);
-    let reasons: Vec<_> = rows
-        .values()
-        .flatten()
-        .map(portolan_table::RecordRow::hold_reason)
-        .collect();
-    assert_eq!(reasons, [Some(HoldReason::EngineAway); 3]);
+    let reasons: Vec<_> = rows.values().flatten().map(|row| row.state.hold).collect();
+    assert_eq!(reasons, [Some(HoldReason::SourceAway); 3]);
     assert_eq!(
         StoredEngine::new(rows, "nas", config.host_ips.borrow().clone(), after(0)),
         stored
