@@ -1,7 +1,8 @@
 //! Sends the rows of a source to the record table, and announces its progress once they are served.
 
-use portolan_table::{LoadState, RecordChangeBatch, SourceRecordsUpdate};
-use tokio::sync::{mpsc, watch};
+use portolan_proto::Name;
+use portolan_table::{LoadState, RecordChangeBatch, SourceRecordsUpdate, TableLayerId};
+use tokio::sync::{mpsc, oneshot, watch};
 
 /// The channel from a source's task to the record table, with the [`LoadState`] of the source.
 #[derive(Debug)]
@@ -11,6 +12,10 @@ pub struct RowSender {
     /// The state that follows from the batches that have been sent.
     sent: LoadState,
 }
+
+/// The error that the record table has shut down.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TableClosed;
 
 impl RowSender {
     /// Creates a sender whose source is starting.
@@ -38,7 +43,7 @@ impl RowSender {
         async move { drop(state.wait_for(|state| *state > LoadState::Starting).await) }
     }
 
-    /// Sends `changes` as one batch, and raises the state to `reached` once they are served.
+    /// Sends `changes` as one batch, and raises the state to `reached` once they are served. Cancel safe.
     ///
     /// # Errors
     ///
@@ -47,19 +52,70 @@ impl RowSender {
         &mut self,
         changes: Vec<SourceRecordsUpdate>,
         reached: LoadState,
-    ) -> Result<(), mpsc::error::SendError<RecordChangeBatch>> {
+    ) -> Result<(), TableClosed> {
+        self.send_expecting(changes, Vec::new(), reached).await
+    }
+
+    /// Sends like [`send`](Self::send), with the names that the source [may soon add](RecordChangeBatch::expected).
+    ///
+    /// # Errors
+    ///
+    /// Fails if the record table has shut down.
+    pub async fn send_expecting(
+        &mut self,
+        changes: Vec<SourceRecordsUpdate>,
+        expected: Vec<(TableLayerId, Name)>,
+        reached: LoadState,
+    ) -> Result<(), TableClosed> {
+        if changes.is_empty() && expected.is_empty() && reached <= self.sent {
+            return Ok(());
+        }
         let state = self.state.clone();
         let published =
             (reached > self.sent).then(|| Box::new(move || reached.announce(&state)) as _);
-        self.sent = self.sent.max(reached);
-        if changes.is_empty() && published.is_none() {
-            return Ok(());
-        }
         let batch = RecordChangeBatch {
             changes,
+            expected,
             published,
-            ..RecordChangeBatch::default()
         };
-        self.batches.send(batch).await
+        self.send_batch(batch, reached).await
+    }
+
+    /// Sends like [`send`](Self::send), and waits until queries see the changes.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the record table has shut down.
+    pub async fn send_and_wait(
+        &mut self,
+        changes: Vec<SourceRecordsUpdate>,
+        reached: LoadState,
+    ) -> Result<(), TableClosed> {
+        if changes.is_empty() && reached <= self.sent {
+            return Ok(());
+        }
+        let state = self.state.clone();
+        let (done, is_done) = oneshot::channel();
+        let published = move || {
+            reached.announce(&state);
+            let _ = done.send(());
+        };
+        let batch = RecordChangeBatch {
+            changes,
+            expected: Vec::new(),
+            published: Some(Box::new(published)),
+        };
+        self.send_batch(batch, reached).await?;
+        is_done.await.map_err(|_| TableClosed)
+    }
+
+    async fn send_batch(
+        &mut self,
+        batch: RecordChangeBatch,
+        reached: LoadState,
+    ) -> Result<(), TableClosed> {
+        self.batches.send(batch).await.map_err(|_| TableClosed)?;
+        self.sent = self.sent.max(reached);
+        Ok(())
     }
 }

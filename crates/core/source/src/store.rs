@@ -1,0 +1,193 @@
+//! Keeps the last known items of a source across a restart, in the file `recovery/HASH.items`.
+//!
+//! After a power cut, a source may be away for longer than this server. Its names should not get their public
+//! addresses meanwhile. `HASH` is the FNV-1a hash of the lines that identify the source, in 16 hexadecimal
+//! digits. [`format`] describes the content.
+//!
+//! The server works without the file, so a failure to read or write it raises no problem.
+
+mod format;
+#[cfg(test)]
+mod tests;
+
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher, Hasher as _};
+use std::io;
+use std::net::IpAddr;
+use std::time::{Duration, Instant, SystemTime};
+
+use fnv::FnvHasher;
+use parking_lot::Mutex;
+use portolan_memory::GrowthBudget;
+use portolan_runtime::clock::{self, TimeOfDay};
+use portolan_state::{RecoveryFile, StateDirectory};
+use portolan_table::{SourceKind, TableLayerId};
+use tokio::task::spawn_blocking;
+
+pub(crate) use self::format::StoredItems;
+use crate::Item;
+
+/// The file with the items of one source.
+#[derive(Debug)]
+pub struct ItemStore {
+    directory: StateDirectory,
+    name: String,
+    kinds: &'static [&'static SourceKind],
+    layers: Vec<TableLayerId>,
+    /// The hash of what was last written, and the time of the file after that.
+    written: Option<(u64, SystemTime)>,
+}
+
+/// The items from before a restart.
+#[derive(Debug, Default)]
+pub struct StoredCopy {
+    /// The items, whose rows are not marked as held.
+    pub items: Vec<Item>,
+    /// The addresses to which the names of the host pointed.
+    pub host_addresses: Vec<IpAddr>,
+    /// The last [day](Self::day_of) on which the items were known to be right.
+    pub day: u64,
+}
+
+/// Limits the writes to a file whose content may change all the time.
+#[derive(Debug, Default)]
+pub struct WritePace {
+    /// The time at which all quick writes are available again.
+    refilled_at: Option<Instant>,
+}
+
+/// The most memory that reading takes for each byte of the file.
+const READ_FACTOR: usize = 8;
+
+/// Held during a write, because a source and its successor have the same file.
+static WRITING: Mutex<()> = Mutex::new(());
+
+impl ItemStore {
+    /// Creates the handle for the source that `identity` tells from all others. Its items have these `kinds`
+    /// and `layers`.
+    pub fn new(
+        directory: &StateDirectory,
+        identity: &[&str],
+        kinds: &'static [&'static SourceKind],
+        layers: &[TableLayerId],
+    ) -> Self {
+        let mut hasher = FnvHasher::default();
+        hasher.write(identity.join("\n").as_bytes());
+        Self {
+            directory: directory.clone(),
+            name: format!("{:016x}.items", hasher.finish()),
+            kinds,
+            layers: layers.to_vec(),
+            written: None,
+        }
+    }
+
+    /// Returns the copy, unless it is missing, damaged, older than `max_days` or too large for the memory.
+    pub async fn read(&self, max_days: Option<u64>) -> Option<StoredCopy> {
+        let file = self.file();
+        let path = file.path()?;
+        let kinds = self.kinds;
+        let layers = self.layers.clone();
+        let read = move || {
+            let size = usize::try_from(path.metadata().ok()?.len()).ok()?;
+            GrowthBudget::check(size.saturating_mul(READ_FACTOR)).ok()?;
+            Some(file.read()?.decode(kinds, &layers))
+        };
+        let copy = spawn_blocking(read).await.ok()??;
+        let age = StoredCopy::day_of(clock::time_of_day()).saturating_sub(copy.day);
+        max_days.is_none_or(|max| age <= max).then_some(copy)
+    }
+
+    /// Stores the current `items`, unless the file has them. Returns whether it had to be written.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the file cannot be written, or the memory is too short for that.
+    pub async fn write(
+        &mut self,
+        items: impl Iterator<Item = Item>,
+        host_addresses: &[IpAddr],
+    ) -> io::Result<bool> {
+        let today = StoredCopy::day_of(clock::time_of_day());
+        let encoded = self.encode(items, host_addresses, today);
+        self.write_encoded(encoded).await
+    }
+
+    pub(crate) fn is_configured(&self) -> bool {
+        self.directory.path().is_some()
+    }
+
+    pub(crate) async fn wait_until_writable(&self) {
+        self.directory.wait_for_final_user().await;
+    }
+
+    pub(crate) fn encode(
+        &self,
+        items: impl Iterator<Item = Item>,
+        host_addresses: &[IpAddr],
+        day: u64,
+    ) -> io::Result<StoredItems> {
+        StoredItems::encode(items, &self.layers, host_addresses, day).map_err(io::Error::other)
+    }
+
+    pub(crate) async fn write_encoded(
+        &mut self,
+        items: io::Result<StoredItems>,
+    ) -> io::Result<bool> {
+        let file = self.file();
+        let written = self.written;
+        let write = move || {
+            let items = items?;
+            let path = file.path().ok_or(io::ErrorKind::NotFound)?;
+            let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one(&items);
+            let _writing = WRITING.lock();
+            // The time shows whether the file has been deleted or replaced since.
+            let modified = || path.metadata()?.modified();
+            if written.is_some() && written == modified().ok().map(|time| (hash, time)) {
+                return Ok(None);
+            }
+            file.write(&items)?;
+            io::Result::Ok(Some((hash, modified()?)))
+        };
+        let outcome = spawn_blocking(write)
+            .await?
+            .inspect_err(|error| tracing::debug!(%error, "cannot store the items of a source"))?;
+        self.written = outcome.or(written);
+        Ok(outcome.is_some())
+    }
+
+    fn file(&self) -> RecoveryFile<StoredItems> {
+        RecoveryFile::new(&self.directory, &self.name)
+    }
+}
+
+impl StoredCopy {
+    /// Returns the number of whole days since 1970. A clock in doubt gives the later one.
+    pub fn day_of(time: TimeOfDay) -> u64 {
+        time.latest().as_secs() / 86_400
+    }
+}
+
+impl WritePace {
+    /// The time between writes while the content keeps changing.
+    pub const INTERVAL: Duration = Duration::from_mins(1);
+
+    /// The number of writes that may follow each other more closely after a quiet time.
+    const MAX_QUICK_WRITES: u32 = 10;
+
+    /// Waits until the next write is allowed.
+    pub async fn wait(&self) {
+        let credit = Self::INTERVAL * Self::MAX_QUICK_WRITES;
+        let debt = self.refilled_at.map_or(Duration::ZERO, |at| {
+            at.saturating_duration_since(clock::now())
+        });
+        if debt > credit {
+            tokio::time::sleep(debt - credit).await;
+        }
+    }
+
+    /// Counts a write.
+    pub fn note_write(&mut self) {
+        let now = clock::now();
+        self.refilled_at = Some(self.refilled_at.map_or(now, |at| at.max(now)) + Self::INTERVAL);
+    }
+}
