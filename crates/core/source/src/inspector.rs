@@ -9,11 +9,20 @@ use portolan_proto::Name;
 use portolan_sites::LeftOutReason;
 use portolan_table::{RecordSource, SourceDetails, SourceGroupKind, WildcardDepth};
 
+use crate::Inventory;
+
 /// Gives the details of a running source that the record table does not have.
 pub trait SourceInspector: Any + Send + Sync {
+    /// Returns its inventory, if it has one. The other methods then answer from there.
+    fn inventory(&self) -> Option<&Inventory> {
+        None
+    }
+
     /// Returns the state of its groups. One that is left out is listed as working if it has names.
     fn groups(&self) -> Vec<GroupStatus> {
-        Vec::new()
+        self.inventory()
+            .map(Inventory::group_statuses)
+            .unwrap_or_default()
     }
 
     /// Returns a search for the places that mention `name`. The table has rows for that name from `sources`.
@@ -23,7 +32,9 @@ pub trait SourceInspector: Any + Send + Sync {
 
     /// Returns the sites that it has found, and to which a rule gives no name.
     fn left_out_sites(&self) -> Arc<[LeftOutSite]> {
-        Arc::default()
+        self.inventory()
+            .map(Inventory::sites_without_rows)
+            .unwrap_or_default()
     }
 }
 

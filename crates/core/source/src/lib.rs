@@ -9,17 +9,23 @@
 //!                                        +--> inspector
 //! ```
 //!
-//! A source only sends rows. Which of them answer a query is decided for all sources in `portolan_server`.
+//! A source reports its [`Item`]s to an [`Inventory`], which sends their rows. Which of them answer a query is
+//! decided for all sources in `portolan_server`.
 
 #![forbid(unsafe_code)]
 
 mod configured;
 mod context;
 mod effects;
+#[cfg(test)]
+mod fixture;
 mod inspector;
+mod inventory;
+mod item;
 mod lookup;
 mod sender;
 mod started;
+mod store;
 
 use std::fmt::Debug;
 
@@ -35,9 +41,12 @@ pub use self::configured::{ConfiguredSource, SharedSourceStates, SourceDefinitio
 pub use self::context::{SourceContext, SourceServices};
 pub use self::effects::{Publishing, SourceEffects, SourceUsage};
 pub use self::inspector::{FileSearch, GroupStatus, LeftOutSite, NameMention, SourceInspector};
+pub use self::inventory::{Inventory, InventoryEdit, InventorySettings, MemoryRefusal};
+pub use self::item::{Item, NoRowsReason};
 pub use self::lookup::{LayerRole, LookupSettings, SourceLayer};
-pub use self::sender::RowSender;
+pub use self::sender::{RowSender, TableClosed};
 pub use self::started::{ReadinessGate, StartedSource};
+pub use self::store::{ItemStore, StoredCopy, WritePace};
 
 /// The settings of a directive that puts names into the record table.
 pub trait NameSource: Clone + Debug + Eq + Send + Sync + 'static {

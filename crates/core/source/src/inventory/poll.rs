@@ -1,0 +1,77 @@
+//! Fills an inventory from a server that can list all its items.
+
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use portolan_problems::Problem;
+use portolan_runtime::Backoff;
+use portolan_table::LoadState;
+use tokio::time::{sleep, timeout};
+
+use super::Inventory;
+use crate::Item;
+
+/// The time for which queries wait for the first list, before the earlier items are served.
+const FIRST_LIST_WAIT: Duration = Duration::from_secs(1);
+
+/// The first delay after a failure. The delays double, up to the usual interval.
+const MIN_RETRY_DELAY: Duration = Duration::from_secs(1);
+
+impl Inventory {
+    /// Replaces the items with those that `list` returns, again and again. They all belong to `group`, which
+    /// is out of reach while `list` fails. Each list also offers the items again that did not fit into the memory.
+    pub async fn poll<Items, Listing>(
+        self,
+        group: Arc<str>,
+        interval: Duration,
+        mut list: impl FnMut() -> Listing,
+    ) where
+        Items: IntoIterator<Item = Item>,
+        Listing: Future<Output = Result<Items, Problem>>,
+    {
+        let mut backoff = Backoff::new(MIN_RETRY_DELAY.min(interval), interval);
+        loop {
+            let mut listing = pin!(list());
+            let listed = match timeout(FIRST_LIST_WAIT, &mut listing).await.ok() {
+                Some(listed) => listed,
+                None => {
+                    self.edit().advance(LoadState::Unlisted);
+                    listing.await
+                }
+            };
+            let delay = if self.apply_list(&group, listed) {
+                backoff.reset();
+                interval
+            } else {
+                backoff.next(rand::random())
+            };
+            sleep(delay).await;
+        }
+    }
+
+    /// Applies the result of one list, and returns whether that has succeeded.
+    fn apply_list(
+        &self,
+        group: &Arc<str>,
+        listed: Result<impl IntoIterator<Item = Item>, Problem>,
+    ) -> bool {
+        let mut edit = self.edit();
+        match listed {
+            Ok(items) => {
+                edit.reachable(group);
+                edit.replace(items);
+                edit.forget_earlier(|_| true);
+                edit.advance(LoadState::Complete);
+                true
+            }
+            Err(problem) => {
+                // A reload may have pointed the directive to another server.
+                edit.forget_earlier(|source| source.group != *group);
+                edit.unreachable(group, problem);
+                edit.advance(LoadState::Unlisted);
+                false
+            }
+        }
+    }
+}
