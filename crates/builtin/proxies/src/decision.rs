@@ -8,96 +8,103 @@ use portolan_sites::{
     BoundSockets, LeftOutReason, Listener, ProxyHost, ProxyNetwork, SiteFacts, decide,
 };
 use portolan_source::LeftOutSite;
+use portolan_table::RecordSource;
 
-use crate::site::Site;
+use crate::site::{Site, link_order};
 use crate::words;
 
-/// The sites of a directive, divided by the rules.
-#[derive(Debug, Default)]
-pub(crate) struct DecidedSites {
-    /// The sites that get their names, in their order.
-    pub(crate) served: Vec<ServedSite>,
-    /// One site for each name that no site gets.
-    pub(crate) left_out: Vec<LeftOutSite>,
-}
-
-/// A site with its addresses. Its port is the one that the LAN sees.
-#[derive(Debug)]
-pub(crate) struct ServedSite {
-    pub(crate) site: Site,
-    pub(crate) addresses: Addresses,
+/// What becomes of one site.
+#[derive(Clone, Debug)]
+pub(crate) enum SiteOutcome {
+    /// It gets its name, with these addresses.
+    Served(Addresses),
+    /// No site gets its name, and this one says why.
+    LeftOut(Box<LeftOutSite>),
+    /// It has nothing to add to the other sites with its name.
+    Ignored,
 }
 
 /// The addresses of a name, which most names share.
 pub(crate) type Addresses = Arc<[IpAddr]>;
 
-impl DecidedSites {
-    /// Decides about `sites`. `network_of` returns the network of the proxy at a configured path.
-    pub(crate) fn new<'n>(
-        sites: Vec<Site>,
-        network_of: impl Fn(&str) -> &'n ProxyNetwork,
-        host: &ProxyHost<'_>,
-    ) -> Self {
-        let mut bound = HashMap::<_, BoundSockets>::new();
-        for site in &sites {
-            let sockets = bound.entry(Arc::clone(&site.root)).or_default();
-            sockets.add(&site.service.listeners, network_of(&site.root), host);
+/// Returns the outcome of each site, and changes its port to the one that the LAN sees. `network_of` returns the
+/// network of the proxy at a configured path.
+pub(crate) fn decide_all<'n>(
+    sites: &mut [Site],
+    network_of: impl Fn(&str) -> &'n ProxyNetwork,
+    host: &ProxyHost<'_>,
+) -> Vec<SiteOutcome> {
+    let mut bound = HashMap::<_, BoundSockets>::new();
+    for site in &mut *sites {
+        let network = network_of(&site.root);
+        let sockets = bound.entry(Arc::clone(&site.root)).or_default();
+        sockets.add(&site.service.listeners, network, host);
+        if let Some(port) = &mut site.service.port {
+            port.number = network.outer_port(port.number);
         }
-
-        // The sort keeps the sites of one proxy together.
-        let mut by_name: Vec<_> = sites.iter().enumerate().collect();
-        by_name.sort_by_key(|(_, site)| site.name_key());
-        let mut addresses_of_sites = vec![None; sites.len()];
-        let mut distinct_addresses = HashSet::new();
-        let mut left_out = Vec::new();
-        for with_name in by_name.chunk_by(|(_, one), (_, other)| one.name_key() == other.name_key())
-        {
-            let mut is_served = false;
-            let mut refusal = None;
-            for of_proxy in with_name.chunk_by(|(_, one), (_, other)| one.root == other.root) {
-                let (_, first) = of_proxy[0];
-                let network = network_of(&first.root);
-                let listeners: Vec<_> = of_proxy
-                    .iter()
-                    .map(|(_, site)| bound[&site.root].narrow(&site.service.listeners, host))
-                    .collect();
-                let facts: Vec<_> = of_proxy
-                    .iter()
-                    .zip(&listeners)
-                    .map(|((_, site), listeners)| facts_of(site, listeners))
-                    .collect();
-                match decide(&facts, network, host) {
-                    Ok(addresses) => {
-                        is_served = true;
-                        let addresses = intern(&mut distinct_addresses, addresses);
-                        for (index, _) in of_proxy {
-                            addresses_of_sites[*index] = Some(Arc::clone(&addresses));
-                        }
-                    }
-                    Err(reason) => refusal = Some(left_out_site(first, reason, network, host)),
-                }
-            }
-            if !is_served {
-                left_out.extend(refusal);
-            }
-        }
-
-        let served = sites
-            .into_iter()
-            .zip(addresses_of_sites)
-            .filter(|(site, _)| !site.is_idle_wildcard())
-            .filter_map(|(mut site, addresses)| {
-                if let Some(port) = &mut site.service.port {
-                    port.number = network_of(&site.root).outer_port(port.number);
-                }
-                Some(ServedSite {
-                    site,
-                    addresses: addresses?,
-                })
-            })
-            .collect();
-        Self { served, left_out }
     }
+
+    let mut outcomes = vec![SiteOutcome::Ignored; sites.len()];
+    let mut distinct_addresses = HashSet::new();
+    for with_name in by_name(sites).chunk_by(has_same_name) {
+        let mut is_served = false;
+        let mut refusal = None;
+        for of_proxy in with_name.chunk_by(|(_, one), (_, other)| one.root == other.root) {
+            let (first_index, first) = of_proxy[0];
+            let network = network_of(&first.root);
+            let listeners: Vec<_> = of_proxy
+                .iter()
+                .map(|(_, site)| bound[&site.root].narrow(&site.service.listeners, host))
+                .collect();
+            let facts: Vec<_> = of_proxy
+                .iter()
+                .zip(&listeners)
+                .map(|((_, site), listeners)| facts_of(site, listeners))
+                .collect();
+            match decide(&facts, network, host) {
+                Ok(addresses) => {
+                    is_served = true;
+                    let addresses = intern(&mut distinct_addresses, addresses);
+                    for (index, _) in of_proxy.iter().filter(|(_, site)| !site.is_idle_wildcard()) {
+                        outcomes[*index] = SiteOutcome::Served(Arc::clone(&addresses));
+                    }
+                }
+                Err(reason) => {
+                    refusal = Some((first_index, left_out_site(first, reason, network, host)));
+                }
+            }
+        }
+        if !is_served && let Some((index, site)) = refusal {
+            outcomes[index] = SiteOutcome::LeftOut(Box::new(site));
+        }
+    }
+    outcomes
+}
+
+/// Leaves each name to the first of its served sites with the best link.
+pub(crate) fn keep_best_links(sites: &[Site], outcomes: &mut [SiteOutcome]) {
+    for with_name in by_name(sites).chunk_by(has_same_name) {
+        let mut served: Vec<_> = with_name
+            .iter()
+            .filter(|(index, _)| matches!(outcomes[*index], SiteOutcome::Served(_)))
+            .collect();
+        served.sort_by_key(|(_, site)| link_order(site.service.port));
+        for (index, _) in served.into_iter().skip(1) {
+            outcomes[*index] = SiteOutcome::Ignored;
+        }
+    }
+}
+
+/// Returns the sites with their indexes, sorted by name. Those of one name keep their order, and so those of one
+/// proxy stay together.
+fn by_name(sites: &[Site]) -> Vec<(usize, &Site)> {
+    let mut sorted: Vec<_> = sites.iter().enumerate().collect();
+    sorted.sort_by_key(|(_, site)| site.name_key());
+    sorted
+}
+
+fn has_same_name((_, one): &(usize, &Site), (_, other): &(usize, &Site)) -> bool {
+    one.name_key() == other.name_key()
 }
 
 fn facts_of<'s>(site: &'s Site, listeners: &'s [Listener]) -> SiteFacts<'s> {
@@ -131,7 +138,7 @@ fn left_out_site(
     LeftOutSite {
         name: site.name.clone(),
         wildcard_depth: site.service.wildcard_depth,
-        source: words::source_of(site),
+        source: RecordSource::Local(words::source_of(site)),
         reason,
         address: addresses.iter().copied().min_by_key(IpAddr::is_ipv6),
     }

@@ -69,8 +69,6 @@ pub(crate) enum OmissionCause {
     NoMemoryToExpand(u64),
     /// The directive has too many names.
     TooManyNames,
-    /// This and later names do not fit into the memory limit of this many MiB.
-    NoMemory(u64),
 }
 
 /// The maximum number of omissions that are kept for one path.
@@ -203,7 +201,7 @@ impl OmissionCause {
             Self::Loop => "loop",
             Self::TooComplex => "includes",
             Self::TooManyNames => "names",
-            Self::NoMemory(_) | Self::NoMemoryToExpand(_) => "memory",
+            Self::NoMemoryToExpand(_) => "memory",
         }
     }
 

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use portolan_file_watch::problems::{DOUBTFUL_FILE, FILE_MISSING, FILE_TOO_LARGE, FILE_UNREADABLE};
 use portolan_file_watch::{FileMonitor, PathError, PathErrorKind, problems};
 use portolan_problems::{Problem, ProblemKind, ProblemReporter};
+use portolan_source::MemoryRefusal;
 use portolan_text::shell_word;
 
 use crate::findings::{Omission, OmissionCause};
@@ -16,7 +17,7 @@ use crate::problems::{BAD_PROXY_FILE, NO_PROXY_SITES, SKIPPED_PROXY_NAMES};
 use crate::site::{Place, Proxy};
 use crate::syntax_error::SyntaxError;
 use crate::tree::{ConfigRoot, ConfigTree, SiteSearch};
-use crate::{MAX_DEPTH, MAX_NAMES};
+use crate::{MAX_DEPTH, MAX_NAMES, words};
 
 /// The reporter of the problems that all proxies can have, and of mistakes in the files of nginx and Caddy.
 #[derive(Debug)]
@@ -370,7 +371,6 @@ fn describe(cause: &OmissionCause, place: &Place) -> Description {
         OmissionCause::NoMemoryToExpand(limit_mib) => {
             return no_memory_to_expand(place, *limit_mib);
         }
-        OmissionCause::NoMemory(limit_mib) => return no_memory(place, *limit_mib),
         OmissionCause::TooManyNames => (
             FILE_TOO_LARGE,
             format!("Some names of {place} exceed the limit of {MAX_NAMES} names."),
@@ -395,11 +395,14 @@ fn no_memory_to_expand(place: &Place, limit_mib: u64) -> Description {
     (FILE_TOO_LARGE, title, remedy)
 }
 
-fn no_memory(place: &Place, limit_mib: u64) -> Description {
+/// Describes the sites that the inventory has refused.
+pub(crate) fn no_memory(refusal: &MemoryRefusal) -> Problem {
+    let place = words::place_of(&refusal.source);
+    let limit_mib = refusal.error.limit_mib;
     let title = format!(
         "There is not enough memory for all sites. The first without a name is at {place}."
     );
     let remedy =
         format!("Raise the memory limit of {limit_mib} MiB, or remove sites from the proxy.");
-    (FILE_TOO_LARGE, title, remedy)
+    Problem::new(FILE_TOO_LARGE, format!("{place} (memory)"), title).with_remedy(remedy)
 }

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use portolan_memory::GrowthBudget;
 use portolan_proto::Name;
 use portolan_sites::SiteAction;
 
@@ -80,12 +79,7 @@ pub(crate) struct SiteSearch {
     pub(crate) patterns: Vec<BTreeSet<PathBuf>>,
     /// The variables without a value that the names of each root need.
     pub(crate) wanted_variables: Vec<BTreeSet<String>>,
-    /// Whether the memory is too short to hold the names that have disappeared.
-    pub(crate) lacks_room_for_hold: bool,
 }
-
-/// The most memory that a name takes from its search to the record table.
-pub(crate) const NAME_BYTES: usize = 1_700;
 
 /// The most memory that a file takes without its content, here and in the monitor.
 const FILE_BYTES: usize = 800;
@@ -236,55 +230,6 @@ impl ConfigRoot {
 }
 
 impl SiteSearch {
-    /// Adds those of `sites` whose names were not found.
-    pub(crate) fn add_missing<'s>(&mut self, sites: impl Iterator<Item = &'s Site>) {
-        let mut sites = sites.peekable();
-        if sites.peek().is_none() {
-            return;
-        }
-        let found: HashSet<_> = self.sites.iter().map(|site| site.name.clone()).collect();
-        self.sites
-            .extend(sites.filter(|site| !found.contains(&site.name)).cloned());
-        self.limit_names();
-    }
-
-    /// Drops the sites of the new names that do not fit into the memory, and returns whether there were any.
-    /// `served` are the names that have fitted so far.
-    pub(crate) fn limit_memory(&mut self, served: &HashSet<&Name>) -> bool {
-        let mut budget = GrowthBudget::new(served.len() * NAME_BYTES);
-        // The rows of a held name are written again, beside the old ones.
-        let staying: HashSet<_> = self
-            .sites
-            .iter()
-            .filter_map(|site| served.get(&site.name))
-            .collect();
-        let held_bytes = (served.len() - staying.len()) * NAME_BYTES;
-        drop(staying);
-        self.lacks_room_for_hold = held_bytes > 0 && budget.spend(held_bytes).is_err();
-
-        let mut added = HashSet::new();
-        let mut refusal = None;
-        self.sites.retain(|site| {
-            if served.contains(&site.name) || added.contains(&site.name) {
-                return true;
-            }
-            if let Err(error) = budget.spend(NAME_BYTES) {
-                refusal.get_or_insert_with(|| Omission {
-                    cause: OmissionCause::NoMemory(error.limit_mib),
-                    place: site.place.clone(),
-                });
-                return false;
-            }
-            added.insert(site.name.clone())
-        });
-        let Some(refusal) = refusal else {
-            return false;
-        };
-        self.omissions.insert(refusal);
-        self.limit_names();
-        true
-    }
-
     /// Returns whether the includes did not fit into the memory, so that any site may be missing.
     pub(crate) fn was_cut_short(&self) -> bool {
         self.omissions

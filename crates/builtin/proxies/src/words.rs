@@ -1,12 +1,10 @@
 //! The words for the sites of `proxy-names`.
-//!
-//! Other members learn only the title of a source. So the name of a source has all that is known of its sites,
-//! as in `/srv/caddy/Caddyfile:12 (https, port 443)`.
 
 use std::sync::Arc;
 
 use portolan_table::{
-    LocalSource, RecordSource, SitePort, SourceDetails, SourceGroupKind, SourceKind,
+    HoldReason, HoldWords, ItemFacts, ItemLink, ItemPlace, LocalSource, SourceDetails,
+    SourceGroupKind, SourceKind,
 };
 
 use crate::site::{Proxy, Site};
@@ -25,7 +23,9 @@ pub(crate) static NGINX_SITE: SourceKind = SourceKind {
     noun: "site",
     edit_hint: "Edit the site in the proxy",
     group: &PROXY_PATH,
+    title,
     details,
+    hold: hold_words,
     phrase: |details| phrase(Proxy::Nginx, details),
     ..SourceKind::FILE
 };
@@ -44,47 +44,71 @@ pub(crate) static TRAEFIK_SITE: SourceKind = SourceKind {
     ..NGINX_SITE
 };
 
-/// Returns the source that stands for the line of a site.
-pub(crate) fn source_of(site: &Site) -> RecordSource {
+/// Returns the identity and the facts of a site. It keeps its identity when it moves to another line or file.
+pub(crate) fn source_of(site: &Site) -> LocalSource {
     let kind = match site.proxy {
         Proxy::Nginx => &NGINX_SITE,
         Proxy::Caddy => &CADDY_SITE,
         Proxy::Traefik => &TRAEFIK_SITE,
     };
-    let place = &site.place;
-    let name = match site.service.port {
-        Some(port) if port.is_https => format!("{place} (https, port {})", port.number),
-        Some(port) => format!("{place} (http, port {})", port.number),
-        None => place.to_string(),
+    let place = ItemPlace {
+        name: Arc::clone(&site.place.file),
+        line: site.place.line,
     };
-    RecordSource::new(kind, Arc::clone(&site.root), name.into())
+    let facts = ItemFacts {
+        place: Some(place),
+        link: site.service.port.map(ItemLink::Site),
+        ..ItemFacts::default()
+    };
+    LocalSource::new(kind, Arc::clone(&site.root), site.name.to_string().into()).with_facts(facts)
 }
 
-/// Reads the name of a source. The limit on the length of a title may have cut off its end.
-fn details(source: &LocalSource) -> SourceDetails {
-    let (place, port) = source
-        .name
-        .rsplit_once(" (http")
-        .unwrap_or((&source.name, ""));
-    let (file, line) = match place.rsplit_once(':') {
-        Some((file, line)) if let Ok(line) = line.parse() => (file, Some(line)),
-        _ => (place, None),
-    };
-    SourceDetails {
-        file: Some(file.to_owned()),
-        line,
-        site_port: parse_port(port),
-        ..SourceDetails::default()
+/// Returns the path of the file that defines a site, or that is a source as a whole.
+pub(crate) fn file_of(source: &LocalSource) -> &str {
+    match &source.facts().place {
+        Some(place) => &place.name,
+        None => &source.name,
     }
 }
 
-/// Parses the text after `(http`.
-fn parse_port(text: &str) -> Option<SitePort> {
-    let (scheme_end, number) = text.strip_suffix(')')?.split_once(", port ")?;
-    Some(SitePort {
-        number: number.parse().ok()?,
-        is_https: scheme_end == "s",
-    })
+/// Returns that path with the line, if the source has one.
+pub(crate) fn place_of(source: &LocalSource) -> String {
+    match &source.facts().place {
+        Some(place) => place.to_string(),
+        None => source.name.to_string(),
+    }
+}
+
+pub(crate) fn hold_words(reason: HoldReason, host: &str) -> HoldWords {
+    if reason != HoldReason::Removed {
+        return HoldWords::usual(reason, host);
+    }
+    HoldWords {
+        cause: "The name has just been removed from there. It is held for a few seconds, in case \
+                the file is being saved."
+            .to_owned(),
+        remedy: format!("If it should stay, check the proxy's files on {host}."),
+    }
+}
+
+/// Returns a title such as `Caddy site /srv/caddy/Caddyfile:12 (https, port 443)`.
+fn title(site: &LocalSource) -> String {
+    let label = site.kind.label;
+    let place = place_of(site);
+    match site.facts().site_port() {
+        Some(port) if port.is_https => format!("{label} {place} (https, port {})", port.number),
+        Some(port) => format!("{label} {place} (http, port {})", port.number),
+        None => format!("{label} {place}"),
+    }
+}
+
+fn details(site: &LocalSource) -> SourceDetails {
+    let line = site.facts().place.as_ref().and_then(|place| place.line);
+    SourceDetails {
+        file: Some(file_of(site).to_owned()),
+        line: line.map(|line| line as usize),
+        ..SourceDetails::default()
+    }
 }
 
 fn phrase(proxy: Proxy, details: &SourceDetails) -> String {
@@ -93,37 +117,4 @@ fn phrase(proxy: Proxy, details: &SourceDetails) -> String {
         Some(line) => format!("the {proxy} site at {file}:{line}"),
         None => format!("the {proxy} site in {file}"),
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::site::{HTTP, HTTPS, Place, SiteService};
-
-    #[test]
-    fn the_name_of_a_source_gives_back_its_file_line_and_port() {
-        for (file, line, port) in [
-            ("/srv/Caddyfile", Some(12), Some(HTTPS)),
-            ("/my (old) sites/a:b.conf", Some(1), Some(HTTP)),
-            ("/traefik/a.yml", None, None),
-        ] {
-            let site = Site {
-                name: "a.example.org".parse().unwrap(),
-                proxy: Proxy::Caddy,
-                root: "/".into(),
-                place: Place {
-                    file: file.into(),
-                    line,
-                },
-                service: SiteService {
-                    port,
-                    ..SiteService::default()
-                },
-            };
-            let details = details(source_of(&site).local().unwrap());
-            assert_eq!(details.file(), file);
-            assert_eq!(details.line, line.map(|line| line.try_into().unwrap()));
-            assert_eq!(details.site_port, port);
-        }
-    }
 }
