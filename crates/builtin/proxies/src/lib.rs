@@ -1,8 +1,8 @@
 //! Names from the files of reverse proxies: the directives `proxy-names` and `traefik-externals`.
 //!
 //! ```text
-//! container --> layout, includes --> reader --> nginx, caddy, traefik --> decision --> site_table --> task
-//! (the engine)  (list the files)     (parses)   (find the sites)          (the rules)  (holds names)
+//! container --> layout, includes --> reader --> nginx, caddy, traefik --> decision --> items --> task
+//! (the engine)  (list the files)     (parses)   (find the sites)          (the rules)  (for the inventory)
 //! ```
 //!
 //! The search for sites does not use the disk. It works on the parsed files in a `tree::ConfigTree`, and
@@ -23,6 +23,7 @@ mod fixture;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
 mod includes;
+mod items;
 mod layout;
 mod listing;
 mod mounts;
@@ -32,7 +33,6 @@ mod problems;
 mod reader;
 mod report;
 mod site;
-mod site_table;
 mod source;
 mod store;
 mod syntax_error;

@@ -3,22 +3,21 @@
 //! Which files matter depends on their content. So a scan alternates between reading the files and searching
 //! them, until the search finds no include that has not been listed.
 
+mod doubt;
 mod proxies;
 
-use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Instant;
 
 use portolan_file_watch::paths::{DirectoryScanMode, FileSelectionRules};
 use portolan_file_watch::{
-    FileMonitor, FileMonitorConfig, FileScanResult, FileTaskError, MemoryRetry, PathErrorKind,
-    blocking,
+    FileMonitor, FileMonitorConfig, FileScanResult, FileTaskError, blocking,
 };
 use portolan_memory::{GrowthBudget, NotEnoughMemory};
 use portolan_proto::Name;
-use portolan_runtime::clock;
 use portolan_sites::{ProxyDirectory, ProxyNetwork};
+use portolan_source::Inventory;
 use portolan_state::StateDirectory;
 use rustix::process::{Uid, geteuid};
 use tracing::debug;
@@ -28,19 +27,19 @@ use crate::MAX_DEPTH;
 use crate::caddy::CaddyFile;
 use crate::container::FactsByPath;
 use crate::environment::{EnvVariables, ProxyEnvironment};
-use crate::layout::Evidence;
 use crate::listing::{DetectedRoot, FileOwner, RootListings};
 use crate::moved_mount::MovedMountReporter;
 use crate::nginx::NginxFile;
 use crate::report::SiteProblemReporter;
 use crate::site::Proxy;
-use crate::store::SiteStore;
+use crate::store::FactsStore;
 use crate::syntax_error::SyntaxError;
 use crate::traefik::{
     self, ParsedTraefikRouters, TraefikFileError, TraefikGauges, TraefikMetrics,
     TraefikProblemReporter,
 };
 use crate::tree::{ConfigFile, ConfigRoot, ConfigTree, SiteSearch, routers_memory};
+use crate::words::file_of;
 
 /// The settings that decide which names the files of a directive have.
 #[derive(Debug)]
@@ -66,7 +65,7 @@ pub(crate) struct ReaderSettings {
     /// Whether a path without sites is a problem.
     pub(crate) expects_sites: bool,
     pub(crate) metrics: Option<TraefikMetrics>,
-    /// The place where the sites are kept across a restart, if they are.
+    /// The place where the facts about the proxies are kept across a restart, if they are.
     pub(crate) state_directory: Option<StateDirectory>,
 }
 
@@ -83,15 +82,16 @@ pub(crate) struct ProxyReader {
     tree: Arc<ConfigTree>,
     /// Whether the tree has changed since the last search.
     is_search_due: bool,
-    /// The time at which the sites that did not fit into the memory are tried again.
-    retry_at: Option<Instant>,
-    retry: MemoryRetry,
     /// Whether the includes of the last search did not fit into the memory.
     was_cut_short: bool,
+    /// The files in which the last search could not follow an include.
+    incomplete_files: BTreeSet<Arc<str>>,
     is_first_scan: bool,
-    /// The place and the variant of the store, until the first scan has opened that.
-    unopened_store: Option<(StateDirectory, String)>,
-    store: Option<SiteStore>,
+    /// The place of the store, until the first scan has opened that.
+    unopened_store: Option<StateDirectory>,
+    store: Option<FactsStore>,
+    /// The inventory, which knows the sites from before the start.
+    inventory: Option<Inventory>,
     /// The user as which the files were last read.
     user: Uid,
     /// The files that cannot be parsed.
@@ -117,7 +117,7 @@ const MAX_SCAN_ROUNDS: usize = MAX_DEPTH + 1;
 
 impl ReaderSettings {
     /// Returns the settings that complete names, each on a line after a line break.
-    fn store_variant(&self) -> String {
+    pub(crate) fn store_variant(&self) -> String {
         if self.has_process_variables {
             return format!("\n{}", self.monitor.plugin);
         }
@@ -134,7 +134,6 @@ impl ReaderSettings {
 impl ProxyReader {
     pub(crate) fn new(settings: ReaderSettings) -> Self {
         let plugin = settings.monitor.plugin;
-        let variant = settings.store_variant();
         let env_monitor = FileMonitorConfig {
             kind: "environment file",
             missing: "environment file does not exist yet",
@@ -167,13 +166,11 @@ impl ProxyReader {
             proxies: RootProxies::new(settings.containers, &tree.roots, &settings.earlier_facts),
             tree: Arc::new(tree),
             is_search_due: true,
-            retry_at: None,
-            retry: MemoryRetry::default(),
             was_cut_short: false,
             is_first_scan: true,
-            unopened_store: settings
-                .state_directory
-                .map(|directory| (directory, variant)),
+            incomplete_files: BTreeSet::new(),
+            unopened_store: settings.state_directory,
+            inventory: None,
             store: None,
             user: geteuid(),
             broken: BTreeSet::new(),
@@ -188,12 +185,15 @@ impl ProxyReader {
         }
     }
 
+    pub(crate) fn with_inventory(self, inventory: Inventory) -> Self {
+        Self {
+            inventory: Some(inventory),
+            ..self
+        }
+    }
+
     /// Reads the changed files, and reports their problems. Returns all sites, unless nothing has changed.
-    /// The names that are `served` already are never left out for lack of memory.
-    pub(crate) async fn scan(
-        &mut self,
-        served: impl Iterator<Item = &Name>,
-    ) -> Result<Option<SiteSearch>, FileTaskError> {
+    pub(crate) async fn scan(&mut self) -> Result<Option<SiteSearch>, FileTaskError> {
         if self.is_first_scan {
             self.open_store().await?;
             self.proxies.wait_for_engines().await;
@@ -204,54 +204,28 @@ impl ProxyReader {
         if std::mem::replace(&mut self.user, user) != user {
             self.monitor.forget();
         }
-        let start = clock::now();
-        let is_retry = self.retry_at.is_some_and(|time| time <= start);
-        self.is_search_due |= is_retry;
-        let mut latest = self.read_and_search().await?;
+        let latest = self.read_and_search().await?;
         self.is_first_scan = false;
-        if self.forget_earlier_sites() && latest.is_none() {
-            let tree = Arc::clone(&self.tree);
-            latest = Some(blocking(move || tree.search()).await?);
-        }
-
-        if let Some(search) = &mut latest {
-            let served: HashSet<_> = served.collect();
-            self.reporter.find_empty_roots(&self.tree, search);
-            self.add_earlier_sites(search);
-            let has_refused = search.limit_memory(&served) || self.was_cut_short;
-            if !is_retry {
-                self.retry = MemoryRetry::default();
-            }
-            let cost = clock::now().saturating_duration_since(start);
-            self.retry_at = has_refused.then(|| clock::now() + self.retry.next_delay(cost));
-            self.reporter.report_omissions(search);
-            if self.was_cut_short && !served.is_empty() {
-                latest = None;
-            }
-        }
         if let Some(search) = &latest {
+            self.incomplete_files = search.files_with_failed_includes();
+            self.reporter.find_empty_roots(&self.tree, search);
+            self.reporter.report_omissions(search);
             if let Some((metrics, gauges)) = &self.metrics {
                 metrics.reloads.inc();
                 gauges.set(search.name_count, self.bad_routers.values().sum());
             }
-            if let Some(store) = &mut self.store {
-                store.replace(&search.sites);
-            }
         }
         if let Some(store) = &mut self.store {
-            store.replace_facts(self.proxies.facts());
+            store.replace(self.proxies.facts());
         }
+
         self.moved_mounts.report(self.monitor.target()).await?;
         let with_bad_routers = self.bad_routers.iter().filter(|(_, count)| **count > 0);
         let bad_files: Vec<_> = with_bad_routers
             .map(|(path, _)| path)
             .chain(&self.broken)
             .collect();
-        let has_earlier_sites = |root: &str| {
-            self.store
-                .as_ref()
-                .is_some_and(|store| store.has_earlier_sites(root))
-        };
+        let has_earlier_sites = |root: &str| self.has_earlier_sites(root);
         self.reporter
             .report_paths(&self.monitor, &self.tree, &bad_files, has_earlier_sites);
         Ok(latest)
@@ -305,7 +279,7 @@ impl ProxyReader {
         Ok(latest)
     }
 
-    /// Writes the sites of the last scan to the state directory.
+    /// Writes the facts of the last scan to the state directory.
     pub(crate) async fn save(&mut self) -> Result<(), FileTaskError> {
         match &mut self.store {
             Some(store) => store.save().await,
@@ -315,62 +289,14 @@ impl ProxyReader {
 
     /// Reads what the state directory has from before the start.
     async fn open_store(&mut self) -> Result<(), FileTaskError> {
-        let Some((directory, variant)) = self.unopened_store.take() else {
+        let Some(directory) = self.unopened_store.take() else {
             return Ok(());
         };
         let roots = self.tree.roots.iter().map(|root| Arc::clone(&root.path));
-        let store = SiteStore::open(directory, roots.collect(), variant).await?;
+        let store = FactsStore::open(directory, roots.collect()).await?;
         self.proxies.restore(store.facts());
         self.store = Some(store);
         Ok(())
-    }
-
-    /// Forgets the sites from before the start for each root that has now been read completely. Returns whether
-    /// there were any.
-    fn forget_earlier_sites(&mut self) -> bool {
-        let Some(store) = &mut self.store else {
-            return false;
-        };
-        let errors = self.monitor.errors();
-        let is_in_doubt = |root: &ConfigRoot| {
-            // A volume that is not mounted yet is an empty directory.
-            let has_no_files = !self.tree.files.keys().any(|file| root.contains(file));
-            let is_unrecognized = root
-                .layout
-                .as_ref()
-                .is_none_or(|layout| layout.evidence == Evidence::None);
-            (has_no_files && (is_unrecognized || root.is_empty))
-                || self.was_cut_short
-                || !self.environment.has_read_all()
-                || self.broken.iter().any(|file| root.contains(file))
-                || errors
-                    .iter()
-                    .any(|error| error.kind != PathErrorKind::Empty && root.contains(&error.path))
-        };
-        let roots = &self.tree.roots;
-        store.forget_unless(|path| {
-            roots
-                .iter()
-                .any(|root| *root.path == *path && is_in_doubt(root))
-        })
-    }
-
-    /// Completes a search with the sites from before the start whose files cannot be read.
-    fn add_earlier_sites(&mut self, search: &mut SiteSearch) {
-        let Some(store) = &mut self.store else {
-            return;
-        };
-        // A site can come from a snippet in another file.
-        let incomplete = search.files_with_failed_includes();
-        let is_intact = |file: &str| {
-            self.tree.files.contains_key(file)
-                && !self.broken.contains(file)
-                && !incomplete.contains(file)
-        };
-        if self.environment.has_read_all() && !self.was_cut_short {
-            store.forget_files(is_intact);
-        }
-        search.add_missing(store.earlier_sites());
     }
 
     /// Updates the inotify watches to the paths that the last scan depended on.
@@ -385,7 +311,6 @@ impl ProxyReader {
             () = self.proxies.wait_for_change() => {}
             () = self.monitor.wait_for_change() => {}
             () = self.environment.wait_for_change() => {}
-            () = clock::sleep_until(self.retry_at) => {}
         }
     }
 
@@ -552,8 +477,8 @@ impl ProxyReader {
             ParsedFile::Traefik(_, Err(error)) => {
                 let has_names =
                     matches!(old, Some(ConfigFile::Traefik { names, .. }) if !names.is_empty());
-                let may_be_stored = self.store.as_ref().is_some_and(|store| {
-                    store.earlier_sites().any(|site| site.place.file == *path)
+                let may_be_stored = self.inventory.as_ref().is_some_and(|inventory| {
+                    inventory.has_earlier(|site| file_of(site) == &**path)
                 });
                 self.traefik_reporter
                     .broken(path, &error, has_names || may_be_stored);

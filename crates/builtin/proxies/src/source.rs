@@ -16,17 +16,17 @@ use portolan_host_network::HostAddressConsumer;
 use portolan_proto::Name;
 use portolan_sites::AddressPolicy;
 use portolan_source::{
-    GroupStatus, LayerRole, LeftOutSite, LookupSettings, NameSource, SourceContext, SourceEffects,
+    GroupStatus, Inventory, LayerRole, LookupSettings, NameSource, SourceContext, SourceEffects,
     SourceInspector, SourceLayer, SourceServices, StartedSource,
 };
-use portolan_table::{LoadPolicy, SourceKind, SourceLoad, WildcardDepth};
+use portolan_table::{LoadPolicy, Sharing, SourceKind, SourceLoad, WildcardDepth};
 use tokio::sync::watch;
 
 use crate::container::FactsByPath;
 use crate::directive::{FORM, PATHS_VARIABLE, ProxyNames, setup};
+use crate::items::{ItemSettings, SiteGrouping};
 use crate::reader::ReaderSettings;
-use crate::site_table::{SiteGrouping, SiteLayers};
-use crate::task::{ProxyTask, ProxyTaskHandle, ProxyTaskSettings, SiteAddresses};
+use crate::task::{ProxyTask, ProxyTaskHandle, SiteAddresses, inventory_settings};
 use crate::words::{CADDY_SITE, NGINX_SITE, PROXY_PATH, TRAEFIK_SITE};
 use crate::{MAX_FILES, traefik};
 
@@ -43,9 +43,6 @@ const ADDRESS_CONSUMER: HostAddressConsumer = HostAddressConsumer {
     plugin: PLUGIN,
     lost: "the sites of the proxy have no address and are not served",
 };
-
-/// The time for which a name is held after it has disappeared, as that of a stopped container is.
-const HOLD: Duration = Duration::from_secs(5);
 
 /// The interval at which the files are checked even without a notification.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
@@ -99,7 +96,7 @@ impl NameSource for ProxyNames {
     fn layers(&self) -> Vec<SourceLayer> {
         let layer = |wildcard_depth| SourceLayer {
             wildcard_depth,
-            role: LayerRole::Joined,
+            role: LayerRole::Shared(Sharing::Joined),
         };
         vec![layer(WildcardDepth::Any), layer(WildcardDepth::One)]
     }
@@ -125,14 +122,11 @@ impl NameSource for ProxyNames {
         let &[any_depth, one_label] = context.layers else {
             anyhow::bail!("{PLUGIN} needs two layers");
         };
-        let mut earlier_facts = FactsByPath::new();
-        if let Some(previous) = context
+        let earlier_facts = context
             .predecessor
             .and_then(|source| source.get::<ProxyInspector>())
-        {
-            previous.task.ensure_room_for_successor(PLUGIN)?;
-            earlier_facts = previous.task.facts.borrow().clone();
-        }
+            .map(|previous| previous.task.facts.borrow().clone())
+            .unwrap_or_default();
         let host = [
             self.address.as_ref(),
             context.container_host,
@@ -141,20 +135,16 @@ impl NameSource for ProxyNames {
         .into_iter()
         .find_map(|host| host.cloned())
         .unwrap_or_else(HostAddresses::detected);
-        let settings = ProxyTaskSettings {
-            reader: ReaderSettings {
-                state_directory: Some(context.services.state_directory.clone()),
-                containers: Some(context.services.proxies.clone()),
-                earlier_facts,
-                ..self.reader_settings()
-            },
-            layers: SiteLayers {
-                exact: any_depth,
-                any_depth,
-                one_label,
-            },
-            grouping: SiteGrouping::ByLine,
-            hold: HOLD,
+        let reader = ReaderSettings {
+            state_directory: Some(context.services.state_directory.clone()),
+            containers: Some(context.services.proxies.clone()),
+            earlier_facts,
+            ..self.reader_settings()
+        };
+        let items = ItemSettings {
+            any_depth,
+            one_label,
+            grouping: SiteGrouping::ByName,
             ttl: self.ttl.unwrap_or(DEFAULT_TTL),
             awaits_public_address: !host.public.is_empty(),
         };
@@ -170,12 +160,13 @@ impl NameSource for ProxyNames {
             None => AddressPolicy::of_host(&host, context.exports_names),
         };
         let addresses = SiteAddresses::new(usual, policy, context.services);
-        let task = ProxyTask::spawn(settings, addresses, context.batches(), &context.tasks);
+        let settings = inventory_settings::<Self>(&reader);
+        let task = ProxyTask::start(settings, reader, items, addresses, context).await?;
         let load = SourceLoad {
             subject: "the proxy's files".into(),
             policy: LoadPolicy::FILES,
             zones: vec![Name::root()],
-            state: task.state.clone(),
+            state: task.inventory.load_state(),
         };
         let paths = path_texts(&self.paths);
         Ok(StartedSource::new(
@@ -224,6 +215,10 @@ impl ProxyNames {
 }
 
 impl SourceInspector for ProxyInspector {
+    fn inventory(&self) -> Option<&Inventory> {
+        Some(&self.task.inventory)
+    }
+
     fn groups(&self) -> Vec<GroupStatus> {
         let broken = self.task.broken.borrow();
         let status = |path: &String| {
@@ -236,9 +231,5 @@ impl SourceInspector for ProxyInspector {
             GroupStatus::new(&PROXY_PATH, path.as_str().into(), problem)
         };
         self.paths.iter().map(status).collect()
-    }
-
-    fn left_out_sites(&self) -> Arc<[LeftOutSite]> {
-        Arc::clone(&self.task.left_out.borrow())
     }
 }

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use portolan_runtime::Tasks;
-use portolan_table::{LoadState, RecordChangeBatch, TableLayerId};
+use portolan_table::{RecordChangeBatch, TableLayerId};
 use prometheus::Registry;
 use tempfile::TempDir;
 use tokio::sync::mpsc;
@@ -101,12 +101,7 @@ impl RunningTask {
     /// Receives the next batch, or panics after a timeout.
     pub(super) async fn next(&mut self) -> BatchSummary {
         let mut batch = self.batch().await.expect("a batch in time");
-        // Only the batch that completes the initial load has a callback.
-        if let Some(published) = batch.published.take() {
-            assert!(*self.handle.state.borrow() < LoadState::Complete);
-            published();
-            assert!(*self.handle.state.borrow() >= LoadState::Complete);
-        }
+        batch.published.take().expect("wants to know")();
         self.summarize(batch)
     }
 

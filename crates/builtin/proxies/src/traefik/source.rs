@@ -16,11 +16,13 @@ use portolan_proto::{Name, Rtype};
 use portolan_server::LookupLog;
 use portolan_sites::AddressPolicy;
 use portolan_source::{
-    FileSearch, GroupStatus, LayerRole, LookupSettings, NameMention, NameSource, SourceContext,
-    SourceEffects, SourceInspector, SourceLayer, SourceServices, SourceUsage, StartedSource,
+    FileSearch, GroupStatus, Inventory, InventorySettings, LayerRole, LookupSettings, NameMention,
+    NameSource, SourceContext, SourceEffects, SourceInspector, SourceLayer, SourceServices,
+    SourceUsage, StartedSource,
 };
 use portolan_table::{
-    LoadPolicy, RecordSource, SourceDetails, SourceKind, SourceLoad, WildcardDepth,
+    LoadPolicy, RecordSource, Sharing, SourceDetails, SourceKind, SourceLoad, TableLayerId,
+    WildcardDepth,
 };
 
 use super::directive::{FORM, setup};
@@ -31,10 +33,10 @@ use super::{
 };
 use crate::container::FactsByPath;
 use crate::environment::process_variables;
+use crate::items::{ItemSettings, SiteGrouping};
 use crate::reader::ReaderSettings;
 use crate::site::Proxy;
-use crate::site_table::{SiteGrouping, SiteLayers};
-use crate::task::{ProxyTask, ProxyTaskHandle, ProxyTaskSettings, SiteAddresses};
+use crate::task::{ProxyTask, ProxyTaskHandle, SiteAddresses, inventory_settings};
 
 /// Finds the routers of one directive, and its files that cannot be parsed.
 struct TraefikInspector {
@@ -78,7 +80,7 @@ impl NameSource for TraefikExternals {
     fn layers(&self) -> Vec<SourceLayer> {
         let layer = |wildcard_depth| SourceLayer {
             wildcard_depth,
-            role: LayerRole::Shared,
+            role: LayerRole::Shared(Sharing::OwnFirst),
         };
         vec![layer(WildcardDepth::One), layer(WildcardDepth::Any)]
     }
@@ -108,35 +110,23 @@ impl NameSource for TraefikExternals {
         metrics: &TraefikMetrics,
         context: &SourceContext<'_>,
     ) -> anyhow::Result<StartedSource> {
-        if let Some(previous) = context
-            .predecessor
-            .and_then(|source| source.get::<TraefikInspector>())
-        {
-            previous.task.ensure_room_for_successor(PLUGIN)?;
-        }
         let &[one_label, any_depth] = context.layers else {
             anyhow::bail!("{PLUGIN} needs two layers");
-        };
-        let layers = SiteLayers {
-            exact: one_label,
-            any_depth,
-            one_label,
         };
         let config = Arc::new(Self {
             host: context.container_host.unwrap_or(&self.host).clone(),
             ..self.clone()
         });
-        let mut settings = config.task_settings(layers, metrics);
-        settings.reader.state_directory = Some(context.services.state_directory.clone());
+        let (settings, reader, items) = config.task_settings(one_label, any_depth, metrics);
         let usual = ADDRESS_CONSUMER.follow(&config.host, &context.host());
         let policy = AddressPolicy::of_host(&config.host, context.exports_names);
         let addresses = SiteAddresses::new(usual, policy, context.services);
-        let task = ProxyTask::spawn(settings, addresses, context.batches(), &context.tasks);
+        let task = ProxyTask::start(settings, reader, items, addresses, context).await?;
         let load = SourceLoad {
             subject: "Traefik's files".into(),
             policy: LoadPolicy::FILES,
             zones: vec![Name::root()],
-            state: task.state.clone(),
+            state: task.inventory.load_state(),
         };
         Ok(StartedSource {
             lookup_log: Some(Arc::new(TraefikQueryCounter(metrics.clone()))),
@@ -148,9 +138,10 @@ impl NameSource for TraefikExternals {
 impl TraefikExternals {
     pub(super) fn task_settings(
         &self,
-        layers: SiteLayers,
+        one_label: TableLayerId,
+        any_depth: TableLayerId,
         metrics: &TraefikMetrics,
-    ) -> ProxyTaskSettings {
+    ) -> (InventorySettings, ReaderSettings, ItemSettings) {
         let monitor = FileMonitorConfig {
             plugin: PLUGIN,
             kind: "Traefik file",
@@ -184,18 +175,26 @@ impl TraefikExternals {
             metrics: Some(metrics.clone()),
             state_directory: None,
         };
-        ProxyTaskSettings {
-            reader,
-            layers,
+        let inventory = InventorySettings {
+            removal_hold: Duration::ZERO,
+            ..inventory_settings::<Self>(&reader)
+        };
+        let items = ItemSettings {
+            any_depth,
+            one_label,
             grouping: SiteGrouping::ByTraefikFile,
-            hold: Duration::ZERO,
             ttl: self.ttl,
             awaits_public_address: !self.host.public.is_empty(),
-        }
+        };
+        (inventory, reader, items)
     }
 }
 
 impl SourceInspector for TraefikInspector {
+    fn inventory(&self) -> Option<&Inventory> {
+        Some(&self.task.inventory)
+    }
+
     fn groups(&self) -> Vec<GroupStatus> {
         let broken = self.task.broken.borrow();
         broken

@@ -4,13 +4,13 @@ use std::os::unix::fs::symlink;
 use std::time::Duration;
 
 use portolan_sites::AddressPolicy;
+use portolan_source::Inventory;
 use portolan_table::{LoadState, TableLayerId};
 use tokio::sync::watch;
 
 use super::fixture::{RunningTask, TraefikFixture};
 use super::*;
 use crate::environment::EnvVariables;
-use crate::site_table::SiteLayers;
 use crate::task::{ProxyTask, SiteAddresses};
 
 /// The inputs of a task that do not come from the configuration.
@@ -40,11 +40,11 @@ async fn all_files_come_in_the_first_batch() {
     let mut traefik = fixture.start(fixture.config());
     let batch = traefik.batch().await.expect("the first batch");
     assert!(
-        *traefik.handle.state.borrow() < LoadState::Partial,
+        *traefik.handle.inventory.load_state().borrow() < LoadState::Partial,
         "not before it is published"
     );
     batch.published.expect("wants to know")();
-    assert!(*traefik.handle.state.borrow() >= LoadState::Partial);
+    assert!(*traefik.handle.inventory.load_state().borrow() >= LoadState::Partial);
     let rows: Vec<String> = batch
         .changes
         .iter()
@@ -88,7 +88,8 @@ async fn names_follow_the_address_of_the_host() {
     for address in ["192.0.2.8", "2001:db8::8"] {
         let address: IpAddr = address.parse().unwrap();
         host.send_replace(vec![address]);
-        let batch = traefik.batch().await.expect("a batch");
+        let mut batch = traefik.batch().await.expect("a batch");
+        batch.published.take().expect("wants to know")();
         let data: Vec<_> = batch
             .changes
             .iter()
@@ -112,10 +113,10 @@ async fn names_are_incomplete_until_the_host_has_an_address() {
         },
     );
     traefik.first().await;
-    assert!(*traefik.handle.state.borrow() < LoadState::Complete);
+    assert!(*traefik.handle.inventory.load_state().borrow() < LoadState::Complete);
     host.send_replace(vec![[192, 0, 2, 8].into()]);
     assert_eq!(traefik.next().await, [("a.yml", "a.example.")]);
-    assert!(*traefik.handle.state.borrow() >= LoadState::Complete);
+    assert!(*traefik.handle.inventory.load_state().borrow() >= LoadState::Complete);
 }
 
 #[tokio::test]
@@ -131,7 +132,7 @@ async fn a_directory_without_names_is_complete_without_an_address() {
         },
     );
     traefik.first().await;
-    assert!(*traefik.handle.state.borrow() >= LoadState::Complete);
+    assert!(*traefik.handle.inventory.load_state().borrow() >= LoadState::Complete);
 }
 
 #[tokio::test]
@@ -143,10 +144,10 @@ async fn names_are_incomplete_until_the_variables_are_read() {
         ..fixture.config()
     });
     traefik.first().await;
-    assert!(*traefik.handle.state.borrow() < LoadState::Complete);
+    assert!(*traefik.handle.inventory.load_state().borrow() < LoadState::Complete);
     fixture.write("env", "A=b\n");
     traefik.next().await;
-    assert!(*traefik.handle.state.borrow() >= LoadState::Complete);
+    assert!(*traefik.handle.inventory.load_state().borrow() >= LoadState::Complete);
 }
 
 #[tokio::test]
@@ -393,19 +394,17 @@ impl TraefikFixture {
 
     fn start_with(&self, config: TraefikExternals, inputs: TraefikTaskInputs) -> RunningTask {
         self.spawn("d", |changes, tasks| {
-            let layers = SiteLayers {
-                exact: TableLayerId(1),
-                any_depth: TableLayerId(2),
-                one_label: TableLayerId(1),
-            };
-            let mut settings = config.task_settings(layers, &self.metrics);
-            settings.reader.variables = inputs.variables;
+            let layers = [TableLayerId(1), TableLayerId(2)];
+            let (settings, mut reader, items) =
+                config.task_settings(layers[0], layers[1], &self.metrics);
+            reader.variables = inputs.variables;
+            let inventory = Inventory::spawn(settings, &layers, changes, tasks);
             let addresses = SiteAddresses {
                 usual: inputs.host_ips,
                 own: std::array::from_fn(|_| watch::channel(Vec::new()).1),
                 policy: AddressPolicy::of_host(&config.host, true),
             };
-            ProxyTask::spawn(settings, addresses, changes, tasks)
+            ProxyTask::new(inventory, reader, items, addresses).spawn(tasks)
         })
     }
 
