@@ -5,12 +5,31 @@ use std::fs;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
+use portolan_state::StateDirectory;
+use portolan_table::TableLayerId;
 use tempfile::TempDir;
 
 use crate::ProxyNames;
+use crate::items::{ItemSettings, SiteGrouping};
 use crate::reader::ProxyReader;
 use crate::site::Site;
 use crate::tree::SiteSearch;
+
+/// The usual settings for the items of `proxy-names`.
+pub(crate) const ITEM_SETTINGS: ItemSettings = ItemSettings {
+    any_depth: TableLayerId(1),
+    one_label: TableLayerId(2),
+    grouping: SiteGrouping::ByName,
+    ttl: 60,
+    awaits_public_address: false,
+};
+
+/// Returns a state directory with the samples of the stored formats.
+pub(crate) fn samples() -> StateDirectory {
+    StateDirectory::new(Some(
+        PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("samples"),
+    ))
+}
 
 /// The reader of a `proxy-names` directive in a scratch directory.
 pub(crate) struct ProxyFixture {
@@ -60,11 +79,7 @@ impl ProxyFixture {
     }
 
     pub(crate) async fn search(&self) -> SiteSearch {
-        self.reader()
-            .scan(std::iter::empty())
-            .await
-            .unwrap()
-            .unwrap()
+        self.reader().scan().await.unwrap().unwrap()
     }
 
     /// Returns the sorted names, and then each omission with its place, separated by spaces.

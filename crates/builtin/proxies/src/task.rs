@@ -1,39 +1,29 @@
-//! The task of one directive, which sends the names in its files to the record table.
+//! The task of one directive, which reports the sites in its files to the inventory.
+
+#[cfg(test)]
+mod tests;
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Duration;
 
-use anyhow::Context as _;
-use portolan_file_watch::{FileTaskError, problems};
-use portolan_memory::GrowthBudget;
+use portolan_file_watch::{FileTaskError, blocking, problems};
 use portolan_runtime::{Tasks, clock};
 use portolan_sites::{AddressPolicy, ProxyHost};
-use portolan_source::{LeftOutSite, RowSender, SourceServices};
-use portolan_table::{HoldReason, LoadState, RecordChangeBatch, RecordRow, SourceRecordsUpdate};
-use tokio::sync::{mpsc, watch};
+use portolan_source::{
+    Inventory, InventoryEdit, InventorySettings, NameSource, SourceContext, SourceServices,
+};
+use portolan_table::LoadState;
+use tokio::sync::watch;
 use tracing::info;
 
 use crate::container::FactsByPath;
-use crate::decision::DecidedSites;
+use crate::decision::{SiteOutcome, decide_all};
+use crate::items::ItemSettings;
 use crate::reader::{ProxyReader, ReaderSettings};
-use crate::site_table::{SiteGrouping, SiteLayers, SiteName, SiteTable, SourceKey};
-use crate::tree::{NAME_BYTES, SiteSearch};
-
-/// The settings of a [`ProxyTask`].
-#[derive(Debug)]
-pub(crate) struct ProxyTaskSettings {
-    pub(crate) reader: ReaderSettings,
-    pub(crate) layers: SiteLayers,
-    pub(crate) grouping: SiteGrouping,
-    /// The time for which a name is still served after it has disappeared.
-    pub(crate) hold: Duration,
-    pub(crate) ttl: u32,
-    /// Whether the names point to the public address, and exist while that is not known.
-    pub(crate) awaits_public_address: bool,
-}
+use crate::report;
+use crate::store::former_sites::FormerSites;
+use crate::tree::SiteSearch;
 
 /// The current addresses from which the sites get theirs.
 #[derive(Debug)]
@@ -48,31 +38,42 @@ pub(crate) struct SiteAddresses {
 /// The state of a running [`ProxyTask`].
 #[derive(Clone, Debug)]
 pub(crate) struct ProxyTaskHandle {
-    /// The progress, which is complete once all files exist, have been parsed and are served.
-    pub(crate) state: watch::Receiver<LoadState>,
+    /// The sites. Their progress is complete once all files exist, have been parsed and are served.
+    pub(crate) inventory: Inventory,
     /// The files that cannot be parsed.
     pub(crate) broken: watch::Receiver<BTreeSet<Arc<str>>>,
-    /// The sites to which a rule gives no name.
-    pub(crate) left_out: watch::Receiver<Arc<[LeftOutSite]>>,
     /// The facts about the proxies, for the task that follows this one.
     pub(crate) facts: watch::Receiver<FactsByPath>,
-    name_count: Arc<AtomicUsize>,
 }
 
-/// A task that keeps the rows of one directive in step with its files.
+/// A task that keeps the items of one directive in step with its files.
 #[derive(Debug)]
 pub(crate) struct ProxyTask {
     reader: ProxyReader,
-    table: SiteTable,
-    rows: RowSender,
-    broken: watch::Sender<BTreeSet<Arc<str>>>,
-    left_out: watch::Sender<Arc<[LeftOutSite]>>,
-    facts: watch::Sender<FactsByPath>,
-    name_count: Arc<AtomicUsize>,
+    inventory: Inventory,
+    items: ItemSettings,
     addresses: SiteAddresses,
-    hold: Duration,
-    ttl: u32,
-    awaits_public_address: bool,
+    broken: watch::Sender<BTreeSet<Arc<str>>>,
+    facts: watch::Sender<FactsByPath>,
+    /// The result of the last search that was reported.
+    last_list: Option<ListSummary>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct ListSummary {
+    has_sites: bool,
+    lacks_address: bool,
+}
+
+/// Returns the settings for the inventory of a directive of type `S`.
+pub(crate) fn inventory_settings<S: NameSource>(reader: &ReaderSettings) -> InventorySettings {
+    let variant = reader.monitor.paths.join("\n") + &reader.store_variant();
+    InventorySettings {
+        // A proxy goes on with its last good configuration for as long as a file is broken.
+        marks_doubt: false,
+        max_stored_days: None,
+        ..InventorySettings::of::<S>(variant, Some(report::no_memory))
+    }
 }
 
 impl SiteAddresses {
@@ -103,49 +104,55 @@ impl SiteAddresses {
     }
 }
 
-impl ProxyTaskHandle {
-    /// Checks that a second task has room for the names of this one, as it needs during a reload. The directive
-    /// is `plugin`.
-    pub(crate) fn ensure_room_for_successor(&self, plugin: &str) -> anyhow::Result<()> {
-        GrowthBudget::check(self.name_count.load(Ordering::Relaxed) * NAME_BYTES)
-            .with_context(|| format!("cannot apply the change of {plugin} without a restart"))
-    }
-}
-
 impl ProxyTask {
-    /// Starts the task. Its first batch has the rows of all files, and later ones only the changed sources.
-    ///
-    /// The task ends when it is cancelled or the receiver of `batches` is closed. It leaves its rows to the
-    /// caller then.
-    pub(crate) fn spawn(
-        settings: ProxyTaskSettings,
+    /// Starts the inventory and the task of a directive.
+    pub(crate) async fn start(
+        settings: InventorySettings,
+        reader: ReaderSettings,
+        items: ItemSettings,
         addresses: SiteAddresses,
-        batches: mpsc::Sender<RecordChangeBatch>,
-        tasks: &Tasks,
-    ) -> ProxyTaskHandle {
-        let task = Self {
-            reader: ProxyReader::new(settings.reader),
-            table: SiteTable::new(settings.layers, settings.grouping),
-            rows: RowSender::new(batches),
-            broken: watch::Sender::default(),
-            left_out: watch::Sender::default(),
-            facts: watch::Sender::default(),
-            name_count: Arc::default(),
+        context: &SourceContext<'_>,
+    ) -> anyhow::Result<ProxyTaskHandle> {
+        let inventory = Inventory::start(settings, context).await?;
+        let directory = &context.services.state_directory;
+        let former = FormerSites::new(directory, &reader.monitor.paths, &reader.store_variant());
+        if inventory.has_history() {
+            blocking(move || former.remove()).await?;
+        } else {
+            inventory.recall(blocking(move || former.read(items)).await?);
+        }
+        Ok(Self::new(inventory, reader, items, addresses).spawn(&context.tasks))
+    }
+
+    pub(crate) fn new(
+        inventory: Inventory,
+        reader: ReaderSettings,
+        items: ItemSettings,
+        addresses: SiteAddresses,
+    ) -> Self {
+        Self {
+            reader: ProxyReader::new(reader).with_inventory(inventory.clone()),
+            inventory,
+            items,
             addresses,
-            hold: settings.hold,
-            ttl: settings.ttl,
-            awaits_public_address: settings.awaits_public_address,
-        };
+            broken: watch::Sender::default(),
+            facts: watch::Sender::default(),
+            last_list: None,
+        }
+    }
+
+    /// Runs the task until it is cancelled.
+    pub(crate) fn spawn(self, tasks: &Tasks) -> ProxyTaskHandle {
         let handle = ProxyTaskHandle {
-            state: task.rows.state(),
-            broken: task.broken.subscribe(),
-            left_out: task.left_out.subscribe(),
-            facts: task.facts.subscribe(),
-            name_count: Arc::clone(&task.name_count),
+            inventory: self.inventory.clone(),
+            broken: self.broken.subscribe(),
+            facts: self.facts.subscribe(),
         };
-        let target = task.reader.monitor().target();
-        let first_load = task.rows.first_load();
-        tasks.spawn(problems::supervise(target, first_load, task.run()));
+        let target = self.reader.monitor().target();
+        let mut state = self.inventory.load_state();
+        let first_load =
+            async move { drop(state.wait_for(|state| *state > LoadState::Starting).await) };
+        tasks.spawn(problems::supervise(target, first_load, self.run()));
         handle
     }
 
@@ -153,41 +160,42 @@ impl ProxyTask {
     async fn run(mut self) -> FileTaskError {
         let target = self.reader.monitor().target();
         loop {
-            let round = self.scan_and_publish();
+            let round = self.scan_and_report();
             if let Err(error) = problems::while_loading(&target, problems::SLOW_RELOAD, round).await
             {
                 return error;
             }
             tokio::select! {
                 () = self.reader.wait_for_change() => {}
-                () = clock::sleep_until(self.table.next_expiry()) => {}
+                () = clock::sleep_until(self.inventory.retry_at()) => self.reader.request_search(),
                 () = self.addresses.changed() => self.reader.request_search(),
             }
         }
     }
 
-    /// Scans the files once, and sends the sources that this changes.
-    async fn scan_and_publish(&mut self) -> Result<(), FileTaskError> {
-        let mut changed = match self.reader.scan(self.table.served_names()).await? {
-            Some(search) => self.replace_sites(search),
-            None => BTreeSet::new(),
-        };
-        changed.append(&mut self.table.expire(clock::now()));
+    /// Scans the files once, and reports what this changes.
+    async fn scan_and_report(&mut self) -> Result<(), FileTaskError> {
+        let search = self.reader.scan().await?;
         self.facts.send_replace(self.reader.facts());
         self.broken.send_replace(self.reader.broken().clone());
-
-        let changes = changed.into_iter().map(|key| self.update(key)).collect();
-        self.rows
-            .send(changes, self.load_state())
-            .await
-            .map_err(|_| FileTaskError::NoReceiver)?;
+        self.report(search);
         self.reader.watch().await;
         self.reader.save().await
     }
 
-    /// Applies the rules to the sites of a search, and returns the sources that have changed.
-    fn replace_sites(&mut self, search: SiteSearch) -> BTreeSet<SourceKey> {
-        self.name_count.store(search.name_count, Ordering::Relaxed);
+    fn report(&mut self, search: Option<SiteSearch>) {
+        let inventory = self.inventory.clone();
+        let mut edit = inventory.edit();
+        if let Some(search) = search {
+            self.report_sites(search, &mut edit);
+        }
+        let is_in_doubt = self.reader.doubts();
+        edit.forget_earlier(|site| !is_in_doubt(site));
+        edit.advance(self.load_state());
+    }
+
+    /// Applies the rules to the sites of a search, and replaces the items with them.
+    fn report_sites(&mut self, mut search: SiteSearch, edit: &mut InventoryEdit<'_>) {
         let usual = self.addresses.usual.borrow_and_update().clone();
         let own: Vec<_> = self
             .addresses
@@ -195,21 +203,33 @@ impl ProxyTask {
             .iter_mut()
             .flat_map(|own| own.borrow_and_update().clone())
             .collect();
+        edit.set_host_addresses(&usual);
+
+        // Any site may be missing from such a search.
+        if search.was_cut_short() {
+            edit.note_lack_of_memory();
+            if self.last_list.is_some_and(|list| list.has_sites) {
+                return;
+            }
+        }
+
         let host = ProxyHost {
             usual: &usual,
             own: &own,
             policy: &self.addresses.policy,
         };
-        let decided = DecidedSites::new(search.sites, |root| self.reader.network(root), &host);
-        self.left_out.send_replace(decided.left_out.into());
-
-        let hold = if search.lacks_room_for_hold {
-            Duration::ZERO
-        } else {
-            self.hold
+        let outcomes = decide_all(&mut search.sites, |root| self.reader.network(root), &host);
+        let lacks_address = |outcome: &SiteOutcome| match outcome {
+            SiteOutcome::Served(addresses) => addresses.is_empty(),
+            SiteOutcome::LeftOut(_) | SiteOutcome::Ignored => false,
         };
-        let changed = self.table.replace(&decided.served, clock::now() + hold);
-        if !changed.is_empty() || self.rows.is_fresh() {
+        let earlier_list = self.last_list.replace(ListSummary {
+            has_sites: !search.sites.is_empty(),
+            lacks_address: outcomes.iter().any(lacks_address),
+        });
+        edit.replace(self.items.items(&search.sites, outcomes));
+
+        if edit.has_changes() || earlier_list.is_none() {
             let monitor = self.reader.monitor();
             info!(
                 plugin = monitor.target().plugin,
@@ -218,11 +238,11 @@ impl ProxyTask {
                 "proxy's files loaded"
             );
         }
-        changed
     }
 
     fn load_state(&self) -> LoadState {
-        let lacks_address = !self.awaits_public_address && self.table.lacks_address();
+        let lacks_address = self.last_list.is_some_and(|list| list.lacks_address)
+            && !self.items.awaits_public_address;
         if lacks_address || !self.reader.has_read_required() {
             LoadState::Partial
         } else if self.reader.monitor().has_read_all() {
@@ -230,36 +250,5 @@ impl ProxyTask {
         } else {
             LoadState::Reduced
         }
-    }
-
-    /// Returns all rows of a source.
-    fn update(&self, key: SourceKey) -> SourceRecordsUpdate {
-        let mut rows = Vec::new();
-        if let Some(names) = self.table.names(&key) {
-            for served in &names.active {
-                rows.extend(self.address_rows(served));
-                if served.addresses.is_empty() && self.awaits_public_address {
-                    rows.push(RecordRow::placeholder(served.name.clone()));
-                }
-            }
-            for (served, _) in &names.held {
-                let held = self.address_rows(served);
-                rows.extend(held.map(|row| row.held(HoldReason::Removed)));
-            }
-        }
-        let (layer, source) = key;
-        SourceRecordsUpdate {
-            layer,
-            source,
-            rows,
-        }
-    }
-
-    fn address_rows(&self, served: &SiteName) -> impl Iterator<Item = RecordRow> {
-        served.addresses.iter().map(|&address| RecordRow {
-            owner: served.name.clone(),
-            rdata: address.into(),
-            ttl: self.ttl,
-        })
     }
 }

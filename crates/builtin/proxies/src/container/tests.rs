@@ -217,7 +217,7 @@ async fn the_last_facts_apply_until_a_new_container_runs() {
     lab.set_variables("DOMAIN=new.test");
     for state in [EngineState::Listed(lab.listed(&[])), EngineState::Unknown] {
         lab.engine.publish(state);
-        assert!(reader.scan(std::iter::empty()).await.unwrap().is_none());
+        assert!(reader.scan().await.unwrap().is_none());
         let mut restarted = lab.reader();
         assert_eq!(scan(&mut restarted).await, "a");
         assert_eq!(lab.network(&restarted), NO_PORTS);
@@ -446,6 +446,6 @@ impl VariableSource for Environment {
 
 /// Scans the files, and returns their names.
 async fn scan(reader: &mut ProxyReader) -> String {
-    let search = reader.scan(std::iter::empty()).await.unwrap();
+    let search = reader.scan().await.unwrap();
     names(&search.expect("a change").sites).join(" ")
 }

@@ -69,7 +69,7 @@ async fn an_include_in_a_location_is_opened_only_if_it_decides_about_a_wildcard(
             format!("server {{ server_name {name}; location / {{ include part; {beside} }} }}");
         let fixture = ProxyFixture::new(&[("a.conf", &text), ("part", "}")]);
         let mut reader = fixture.reader();
-        reader.scan(std::iter::empty()).await.unwrap();
+        reader.scan().await.unwrap();
         assert_eq!(!fixture.problems().is_empty(), is_opened, "{text}");
     }
 }

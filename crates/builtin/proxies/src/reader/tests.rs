@@ -130,7 +130,7 @@ async fn a_broken_version_of_a_config_map_keeps_the_names() {
     scan(&mut reader).await;
     fs::remove_file(fixture.path("..data")).unwrap();
     fixture.write("..data", "-> ..v2");
-    assert!(reader.scan(std::iter::empty()).await.unwrap().is_none());
+    assert!(reader.scan().await.unwrap().is_none());
     assert_eq!(reader.broken().len(), 1);
 }
 
@@ -207,53 +207,9 @@ async fn a_path_that_is_missing_keeps_its_names_and_is_reported() {
     let mut reader = fixture.reader();
     scan(&mut reader).await;
     fs::rename(fixture.path(""), fixture.path("../away")).unwrap();
-    assert!(reader.scan(std::iter::empty()).await.unwrap().is_none());
+    assert!(reader.scan().await.unwrap().is_none());
     assert_eq!(names(&reader.tree.search().sites), ["a"]);
     assert_eq!(fixture.problems(), [MISSING]);
-}
-
-#[tokio::test]
-async fn a_path_that_is_empty_keeps_its_names_also_across_a_restart() {
-    for (file, text) in [
-        ("Caddyfile", CADDY_A),
-        ("a.conf", NGINX_A),
-        ("a.yml", TRAEFIK_A),
-    ] {
-        let fixture = ProxyFixture::new(&[(file, text)]);
-        let emptied = ["file_missing: /proxy is empty, but had sites."];
-        let mut reader = reader_with_store(&fixture);
-        scan(&mut reader).await;
-        reader.save().await.unwrap();
-        fs::remove_file(fixture.path(file)).unwrap();
-        reader.request_search();
-        assert_eq!(scan(&mut reader).await, "a", "{file}");
-        assert_eq!(fixture.problems(), emptied, "{file}");
-
-        drop(reader);
-        let mut reader = reader_with_store(&fixture);
-        assert_eq!(scan(&mut reader).await, "a", "{file}");
-        assert_eq!(fixture.problems(), emptied, "{file}");
-    }
-}
-
-#[tokio::test]
-async fn a_file_of_zeros_keeps_its_names_across_a_restart() {
-    for (file, text) in [
-        ("a.caddy", CADDY_A),
-        ("a.conf", NGINX_A),
-        ("a.yml", TRAEFIK_A),
-    ] {
-        let fixture = ProxyFixture::new(&[(file, text)]);
-        for _ in 0..3 {
-            let mut reader = reader_with_store(&fixture);
-            assert_eq!(scan(&mut reader).await, "a", "{file}");
-            reader.save().await.unwrap();
-            fixture.write(file, &"\0".repeat(text.len()));
-        }
-        let mut reader = reader_with_store(&fixture);
-        scan(&mut reader).await;
-        assert_eq!(reader.broken().len(), 1, "{file}");
-    }
 }
 
 #[tokio::test]
@@ -289,7 +245,7 @@ async fn no_other_file_is_opened_while_the_main_file_is_away() {
     let mut reader = fixture.reader();
     scan(&mut reader).await;
     fs::rename(fixture.path("Caddyfile"), fixture.path("Caddyfile~")).unwrap();
-    assert!(reader.scan(std::iter::empty()).await.unwrap().is_none());
+    assert!(reader.scan().await.unwrap().is_none());
     assert_eq!(fixture.problems(), [MISSING]);
 }
 
@@ -302,7 +258,7 @@ async fn a_wildcard_site_gives_no_wildcard_while_its_only_import_is_being_saved(
     let mut reader = fixture.reader();
     assert_eq!(scan(&mut reader).await, "a");
     fs::remove_file(fixture.path("apps/a")).unwrap();
-    assert!(reader.scan(std::iter::empty()).await.unwrap().is_none());
+    assert!(reader.scan().await.unwrap().is_none());
 }
 
 #[tokio::test]
@@ -311,22 +267,8 @@ async fn a_stray_file_does_not_withdraw_the_names_of_traefik() {
     let mut reader = fixture.reader();
     assert_eq!(scan(&mut reader).await, "a");
     fixture.write("logrotate.conf", NOT_READ);
-    assert!(reader.scan(std::iter::empty()).await.unwrap().is_none());
+    assert!(reader.scan().await.unwrap().is_none());
     assert_eq!(fixture.problems(), [""; 0]);
-}
-
-#[tokio::test]
-async fn a_site_from_a_snippet_that_is_broken_at_a_restart_keeps_its_name() {
-    let fixture = ProxyFixture::new(&[
-        ("Caddyfile", "import snippets\nimport site a\n"),
-        ("snippets", "(site) {\n{args[0]}.example.org {\n}\n}\n"),
-    ]);
-    for _ in 0..3 {
-        let mut reader = reader_with_store(&fixture);
-        assert_eq!(scan(&mut reader).await, "a");
-        reader.save().await.unwrap();
-        fixture.write("snippets", "}\n");
-    }
 }
 
 #[tokio::test]
@@ -336,58 +278,6 @@ async fn the_names_return_when_a_stray_main_file_is_removed() {
     assert_eq!(scan(&mut reader).await, "");
     fs::remove_file(fixture.path("Caddyfile")).unwrap();
     assert_eq!(scan(&mut reader).await, "a");
-}
-
-#[tokio::test]
-async fn the_stored_sites_of_one_path_are_kept_apart_by_their_domains() {
-    let mut fixture = ProxyFixture::new(&[("a.conf", "server { server_name a.*; }\n")]);
-    for is_missing in [false, true] {
-        if is_missing {
-            fs::remove_dir_all(fixture.path("")).unwrap();
-        }
-        for domain in ["one.test", "two.test"] {
-            fixture.settings.domains = vec![domain.parse().unwrap()];
-            let mut reader = reader_with_store(&fixture);
-            assert_eq!(scan(&mut reader).await, format!("a.{domain}"));
-            reader.save().await.unwrap();
-        }
-    }
-}
-
-#[tokio::test]
-async fn a_site_whose_variables_are_missing_at_a_restart_keeps_its_name() {
-    let mut fixture = ProxyFixture::new(&[
-        ("Caddyfile", "{$SITE} {\n}\n"),
-        ("../env", "SITE=a.example.org\n"),
-    ]);
-    fixture.settings.env_files = vec![fixture.path("../env")];
-    let mut reader = reader_with_store(&fixture);
-    scan(&mut reader).await;
-    reader.save().await.unwrap();
-    fs::remove_file(fixture.path("../env")).unwrap();
-    assert_eq!(scan(&mut reader_with_store(&fixture)).await, "a");
-}
-
-#[tokio::test]
-async fn a_stored_site_can_be_removed_while_another_file_is_broken() {
-    let fixture = ProxyFixture::new(&[
-        ("sites-enabled/a", NGINX_A),
-        ("sites-enabled/b", "-> ../b"),
-        ("b", NGINX_B),
-    ]);
-    let mut reader = reader_with_store(&fixture);
-    scan(&mut reader).await;
-    reader.save().await.unwrap();
-    fixture.write("sites-enabled/a", "}\n");
-    let mut reader = reader_with_store(&fixture);
-    assert_eq!(scan(&mut reader).await, "a b");
-    fs::remove_file(fixture.path("sites-enabled/b")).unwrap();
-    loop {
-        match reader.scan(std::iter::empty()).await.unwrap() {
-            Some(search) => break assert_eq!(names(&search.sites), ["a"]),
-            None => reader.wait_for_change().await,
-        }
-    }
 }
 
 #[tokio::test]
@@ -492,7 +382,7 @@ async fn names_beyond_the_limit_are_skipped() {
     let text = format!("server {{ server_name {} n0.x; }}", hosts.join(" "));
     let fixture = ProxyFixture::new(&[("a.conf", &text)]);
     let mut reader = fixture.reader();
-    let search = reader.scan(std::iter::empty()).await.unwrap().unwrap();
+    let search = reader.scan().await.unwrap().unwrap();
     assert_eq!((search.name_count, search.sites.len()), (100_000, 100_001));
     assert_eq!(
         fixture.problems(),
@@ -500,23 +390,7 @@ async fn names_beyond_the_limit_are_skipped() {
     );
 }
 
-fn reader_with_store(fixture: &ProxyFixture) -> ProxyReader {
-    fs::create_dir_all(fixture.path("../state")).unwrap();
-    ProxyReader::new(ReaderSettings {
-        state_directory: Some(StateDirectory::new(Some(fixture.path("../state")))),
-        ..fixture.settings.reader_settings()
-    })
-}
-
 /// Scans the files, and returns their names.
 async fn scan(reader: &mut ProxyReader) -> String {
-    names(
-        &reader
-            .scan(std::iter::empty())
-            .await
-            .unwrap()
-            .expect("a change")
-            .sites,
-    )
-    .join(" ")
+    names(&reader.scan().await.unwrap().expect("a change").sites).join(" ")
 }
