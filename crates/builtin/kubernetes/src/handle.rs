@@ -13,10 +13,10 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::directive::K8sGateway;
-use crate::inventory::{ObjectInventory, TrackedKubeObject};
 use crate::kind::ResourceKind;
 use crate::outcome::SkippedNamesReport;
 use crate::records::ZoneRecords;
+use crate::tracker::{ObjectTracker, TrackedKubeObject};
 use crate::words::OBJECT;
 
 /// The shared state of a running `k8s_gateway` source, used for readiness checks and diagnostics.
@@ -24,7 +24,7 @@ pub struct KubernetesHandle {
     config: Arc<K8sGateway>,
     cluster: Arc<str>,
     /// The source's objects. DNS queries never take this lock.
-    inventory: Mutex<ObjectInventory>,
+    tracker: Mutex<ObjectTracker>,
     /// The errors that currently prevent watching the objects.
     pub(crate) errors: Mutex<Vec<KubernetesSourceError>>,
     /// The records, such as TXT and MX, that are served from a zone rather than from the record
@@ -56,7 +56,7 @@ impl KubernetesHandle {
     pub(crate) fn new(config: K8sGateway, cluster: Arc<str>, now: Instant) -> Self {
         let config = Arc::new(config);
         Self {
-            inventory: Mutex::new(ObjectInventory::new(Arc::clone(&config), now)),
+            tracker: Mutex::new(ObjectTracker::new(Arc::clone(&config), now)),
             config,
             cluster,
             errors: Mutex::default(),
@@ -149,7 +149,7 @@ impl KubernetesHandle {
                 .omission_for(name, &self.config)
                 .map(|it| (self.source(entry), it))
         };
-        self.inventory()
+        self.tracker()
             .entries()
             .iter()
             .filter_map(explain)
@@ -165,7 +165,7 @@ impl KubernetesHandle {
             let left = entry.holds(values)?.saturating_duration_since(now);
             Some((self.source(entry), left))
         };
-        self.inventory()
+        self.tracker()
             .entries()
             .iter()
             .filter_map(remaining_hold)
@@ -178,8 +178,8 @@ impl KubernetesHandle {
         RecordSource::new(&OBJECT, Arc::clone(&self.cluster), object)
     }
 
-    pub(crate) fn inventory(&self) -> MutexGuard<'_, ObjectInventory> {
-        self.inventory.lock()
+    pub(crate) fn tracker(&self) -> MutexGuard<'_, ObjectTracker> {
+        self.tracker.lock()
     }
 }
 

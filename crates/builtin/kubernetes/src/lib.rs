@@ -1,11 +1,11 @@
 //! Converts the objects of a Kubernetes cluster to record changes.
 //!
 //! ```text
-//! API server --watcher per kind--> objects --inventory per directive--> rows, desired records
+//! API server --watcher per kind--> objects --tracker per directive--> rows, desired records
 //! ```
 //!
 //! `object` holds the retained parts of the JSON, `reader` derives the names of one object, and
-//! `inventory` resolves conflicts between objects and applies timers. These modules and `retry` do
+//! `tracker` resolves conflicts between objects and applies timers. These modules and `retry` do
 //! no I/O. Directives share their watchers through a [`KubernetesClient`], which sends only GET
 //! requests.
 //!
@@ -20,7 +20,6 @@ mod client;
 pub mod directive;
 mod exec;
 mod handle;
-mod inventory;
 mod json;
 mod kind;
 mod kubeconfig;
@@ -34,6 +33,7 @@ mod retry;
 mod source;
 mod stage;
 mod task;
+mod tracker;
 mod watcher;
 mod words;
 

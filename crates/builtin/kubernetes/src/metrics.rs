@@ -7,9 +7,9 @@ use parking_lot::Mutex;
 use portolan_metrics::metrics;
 use prometheus::{IntCounterVec, IntGaugeVec};
 
-use crate::inventory::KindStats;
 use crate::kind::ResourceKind;
 use crate::outcome::SkippedNameReason;
+use crate::tracker::KindStats;
 
 metrics! {
     /// The metrics that all Kubernetes sources of a process share.

@@ -20,9 +20,9 @@ use tracing::info;
 use crate::client::{KubernetesClient, WatchHandle};
 use crate::directive::{K8sGateway, PLUGIN};
 use crate::handle::{KubernetesHandle, KubernetesSourceError};
-use crate::inventory::KindStats;
 use crate::kind::ResourceKind;
 use crate::object::ObjectSet;
+use crate::tracker::KindStats;
 use crate::watcher::WatcherState;
 
 /// The destinations of the records of a Kubernetes source.
@@ -127,7 +127,7 @@ impl KubernetesTask {
                 .map(|time| began + time)
                 .into_iter()
                 .filter(|mark| *mark > now)
-                .chain(self.handle.inventory().due())
+                .chain(self.handle.tracker().due())
                 .min();
             sleep_until(now + MIN_UPDATE_INTERVAL).await;
             tokio::select! {
@@ -138,7 +138,7 @@ impl KubernetesTask {
         }
     }
 
-    /// Passes the watchers' current objects to the object inventory, and repeats that if they
+    /// Passes the watchers' current objects to the object tracker, and repeats that if they
     /// require other resource kinds to be watched.
     fn update(&mut self, public: PublicAddresses, now: Instant) -> LoadState {
         loop {
@@ -186,7 +186,7 @@ impl KubernetesTask {
 
             *self.handle.errors.lock() = errors;
             self.handle
-                .inventory()
+                .tracker()
                 .update(objects, listed & !awaited, public, now);
             if !self.watch() {
                 return progress;
@@ -197,7 +197,7 @@ impl KubernetesTask {
     /// Starts and stops watches to match the kinds that are needed, and returns whether these have
     /// changed.
     fn watch(&mut self) -> bool {
-        let needs = self.handle.inventory().needs();
+        let needs = self.handle.tracker().needs();
         if std::mem::replace(&mut self.needs, needs) == needs {
             return false;
         }
@@ -240,7 +240,7 @@ impl KubernetesTask {
         let config = handle.config();
         let mut changes = Vec::new();
         let mut changed_desired = Vec::new();
-        let records = handle.inventory().drain_changes(&mut |entry, has_grace| {
+        let records = handle.tracker().drain_changes(&mut |entry, has_grace| {
             report::report_object(&self.reporter, handle, entry);
             let source = handle.source(entry);
             if sink.desired.is_some() {
@@ -285,7 +285,7 @@ impl KubernetesTask {
         if !batch.changes.is_empty() && sink.table.send(batch).await.is_ok() {
             drop(is_published.await);
         }
-        let stats = self.handle.inventory().stats();
+        let stats = self.handle.tracker().stats();
         self.update_gauges(&stats);
     }
 

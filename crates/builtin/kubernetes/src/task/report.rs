@@ -9,8 +9,8 @@ use tracing::{debug, warn};
 use super::KubernetesTask;
 use crate::directive::PLUGIN;
 use crate::handle::{KubernetesHandle, KubernetesSourceError};
-use crate::inventory::TrackedKubeObject;
 use crate::problems;
+use crate::tracker::TrackedKubeObject;
 use crate::watcher::WatcherState;
 
 impl KubernetesTask {
@@ -45,12 +45,12 @@ impl KubernetesTask {
 
     /// Reports each unsupported annotation once, however many published objects have it.
     pub(super) fn report_ignored_annotations(&self) {
-        let inventory = self.handle.inventory();
+        let tracker = self.handle.tracker();
         let mut examples = BTreeMap::new();
         let is_published = |entry: &&TrackedKubeObject| {
             !entry.outcome.is_withheld && !entry.outcome.names.is_empty()
         };
-        for entry in inventory.entries().iter().filter(is_published) {
+        for entry in tracker.entries().iter().filter(is_published) {
             for annotation in &entry.outcome.ignored_annotations {
                 examples.entry(*annotation).or_insert_with(|| entry.key());
             }
@@ -63,8 +63,8 @@ impl KubernetesTask {
 
     /// Clears the problems of objects that have an address again, or are deleted.
     pub(super) fn clear_lost_addresses(&self) {
-        let inventory = self.handle.inventory();
-        let subjects: BTreeSet<String> = inventory
+        let tracker = self.handle.tracker();
+        let subjects: BTreeSet<String> = tracker
             .entries()
             .iter()
             .filter(|entry| entry.lacks_address())

@@ -17,8 +17,8 @@ proptest! {
         events in prop::collection::vec((0..8_usize, any::<[u8; 5]>(), 0..8_u64), 0..60),
         publish_only: bool,
     ) {
-        let mut followed = InventoryFixture::new(publish_only);
-        let mut listed = InventoryFixture::new(publish_only);
+        let mut followed = TrackerFixture::new(publish_only);
+        let mut listed = TrackerFixture::new(publish_only);
         for (kind, choices, seconds) in events {
             let object = generate_object(KINDS[kind], choices);
             match choices[4] % 4 {
@@ -35,15 +35,15 @@ proptest! {
         listed.after(600);
         prop_assert_eq!(followed.emitted, listed.emitted);
         prop_assert_eq!(followed.records, listed.records);
-        prop_assert_eq!(followed.inventory.stats(), listed.inventory.stats());
-        prop_assert_eq!(followed.inventory.entries.len(), listed.objects.0.len());
+        prop_assert_eq!(followed.tracker.stats(), listed.tracker.stats());
+        prop_assert_eq!(followed.tracker.entries.len(), listed.objects.0.len());
     }
 }
 
 #[test]
 fn lost_addresses_are_kept_only_for_the_hold_time() {
     for publish_only in [false, true] {
-        let mut fixture = InventoryFixture::new(publish_only);
+        let mut fixture = TrackerFixture::new(publish_only);
         fixture
             .objects
             .put(generate_object(ResourceKind::Ingress, [1; 5]));
@@ -59,7 +59,7 @@ fn lost_addresses_are_kept_only_for_the_hold_time() {
             assert_eq!(fixture.emitted, before);
         }
         assert_eq!(
-            fixture.inventory.due(),
+            fixture.tracker.due(),
             Some(fixture.now + Duration::from_secs(1))
         );
         fixture.after(1);
@@ -69,7 +69,7 @@ fn lost_addresses_are_kept_only_for_the_hold_time() {
 
 #[test]
 fn after_a_start_a_published_name_without_an_address_stays_for_the_hold() {
-    let mut fixture = InventoryFixture::new(true);
+    let mut fixture = TrackerFixture::new(true);
     fixture
         .objects
         .put(generate_object(ResourceKind::Ingress, [1, 1, 0, 1, 1]));
@@ -81,7 +81,7 @@ fn after_a_start_a_published_name_without_an_address_stays_for_the_hold() {
 
 #[test]
 fn names_stay_until_a_kind_that_is_needed_later_is_listed() {
-    let mut fixture = InventoryFixture::new(true);
+    let mut fixture = TrackerFixture::new(true);
     fixture.known = !ResourceKind::Node.bit();
     fixture
         .objects
@@ -101,7 +101,7 @@ fn names_stay_until_a_kind_that_is_needed_later_is_listed() {
 
 #[test]
 fn a_name_without_an_address_is_kept_only_for_its_own_publishers() {
-    let fixture = InventoryFixture::with(
+    let fixture = TrackerFixture::with(
         true,
         ResourceKind::Ingress,
         &json!({
@@ -124,17 +124,17 @@ fn a_repeated_error_and_an_ignored_annotation_are_explained() {
         (ResourceKind::DnsEndpoint, "CAA"),
         (ResourceKind::Ingress, "annotation"),
     ] {
-        let ObjectInventory {
+        let ObjectTracker {
             entries, config, ..
-        } = InventoryFixture::with(false, kind, &json).inventory;
+        } = TrackerFixture::with(false, kind, &json).tracker;
         let omission = entries[0].omission_for(&"b.example.org".parse().unwrap(), &config);
         assert!(omission.unwrap().why.contains(why));
     }
 }
 
-/// An inventory with a simulated clock, and everything that it has emitted.
-struct InventoryFixture {
-    inventory: ObjectInventory,
+/// A tracker with a simulated clock, and everything that it has emitted.
+struct TrackerFixture {
+    tracker: ObjectTracker,
     /// The objects on the simulated API server.
     objects: ObjectSet,
     /// The bit set of the kinds that have been listed.
@@ -158,7 +158,7 @@ const KINDS: [ResourceKind; 8] = [
     ResourceKind::EndpointSlice,
 ];
 
-impl InventoryFixture {
+impl TrackerFixture {
     fn new(publish_only: bool) -> Self {
         let config = K8sGateway {
             zones: vec!["example.org".parse().unwrap()],
@@ -170,7 +170,7 @@ impl InventoryFixture {
         };
         let now = Instant::now();
         Self {
-            inventory: ObjectInventory::new(Arc::new(config), now),
+            tracker: ObjectTracker::new(Arc::new(config), now),
             objects: ObjectSet::default(),
             known: u16::MAX,
             now,
@@ -187,17 +187,17 @@ impl InventoryFixture {
         fixture
     }
 
-    /// Advances the clock by `seconds` and updates the inventory.
+    /// Advances the clock by `seconds` and updates the tracker.
     fn after(&mut self, seconds: u64) {
         self.now += Duration::from_secs(seconds);
-        self.inventory.update(
+        self.tracker.update(
             self.objects.clone(),
             self.known,
             PublicAddresses::default(),
             self.now,
         );
-        let config = Arc::clone(&self.inventory.config);
-        let records = self.inventory.drain_changes(&mut |entry, has_grace| {
+        let config = Arc::clone(&self.tracker.config);
+        let records = self.tracker.drain_changes(&mut |entry, has_grace| {
             self.emitted.insert(
                 entry.key().to_string(),
                 (entry.rows(), entry.desired_records(&config, has_grace)),

@@ -25,7 +25,7 @@ use crate::records::{
 };
 
 /// The objects of one directive, with the names that each produces.
-pub(crate) struct ObjectInventory {
+pub(crate) struct ObjectTracker {
     config: Arc<K8sGateway>,
     /// The objects, sorted by key.
     entries: Vec<TrackedKubeObject>,
@@ -49,7 +49,7 @@ pub(crate) struct KindStats {
     pub(crate) left_out: [i64; SkippedNameReason::COUNTED.len()],
 }
 
-impl ObjectInventory {
+impl ObjectTracker {
     pub(crate) fn new(config: Arc<K8sGateway>, now: Instant) -> Self {
         Self {
             grace: Some(now + config.address_hold),
@@ -60,7 +60,7 @@ impl ObjectInventory {
         }
     }
 
-    /// Updates the inventory from the current objects. `known` is the bit set of the kinds that
+    /// Updates the tracker from the current objects. `known` is the bit set of the kinds that
     /// have been listed.
     pub(crate) fn update(
         &mut self,
