@@ -101,7 +101,11 @@ impl Inventory {
             settings.kinds,
             context.layers,
         );
-        let predecessor = context.predecessor.and_then(SourceInspector::inventory);
+        // One that has had no edit yet knows no more than the stored copy.
+        let predecessor = context
+            .predecessor
+            .and_then(SourceInspector::inventory)
+            .filter(|predecessor| *predecessor.0.edit_count.borrow() > 0);
         let stored = match predecessor {
             Some(_) => None,
             None => store.read(settings.max_stored_days).await,

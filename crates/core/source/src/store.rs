@@ -11,9 +11,10 @@ mod format;
 mod tests;
 
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher, Hasher as _};
-use std::io;
 use std::net::IpAddr;
+use std::path::Path;
 use std::time::{Duration, Instant, SystemTime};
+use std::{fs, io};
 
 use fnv::FnvHasher;
 use parking_lot::Mutex;
@@ -35,6 +36,7 @@ pub struct ItemStore {
     layers: Vec<TableLayerId>,
     /// The hash of what was last written, and the time of the file after that.
     written: Option<(u64, SystemTime)>,
+    opened_at: Instant,
 }
 
 /// The items from before a restart.
@@ -55,6 +57,12 @@ pub struct WritePace {
     refilled_at: Option<Instant>,
 }
 
+const EXTENSION: &str = "items";
+
+/// The time without a write after which a file is removed, and how long after its start a source first does that.
+const MAX_UNUSED_TIME: Duration = Duration::from_hours(30 * 24);
+const PRUNE_DELAY: Duration = Duration::from_hours(2);
+
 /// The most memory that reading takes for each byte of the file.
 const READ_FACTOR: usize = 8;
 
@@ -74,10 +82,11 @@ impl ItemStore {
         hasher.write(identity.join("\n").as_bytes());
         Self {
             directory: directory.clone(),
-            name: format!("{:016x}.items", hasher.finish()),
+            name: format!("{:016x}.{EXTENSION}", hasher.finish()),
             kinds,
             layers: layers.to_vec(),
             written: None,
+            opened_at: clock::now(),
         }
     }
 
@@ -135,28 +144,53 @@ impl ItemStore {
     ) -> io::Result<bool> {
         let file = self.file();
         let written = self.written;
+        // By then, every source has read its file, and has written it again if it is in use.
+        let may_prune = clock::now() >= self.opened_at + PRUNE_DELAY;
         let write = move || {
             let items = items?;
             let path = file.path().ok_or(io::ErrorKind::NotFound)?;
-            let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one(&items);
+            let hash = hash_of(&items);
             let _writing = WRITING.lock();
-            // The time shows whether the file has been deleted or replaced since.
             let modified = || path.metadata()?.modified();
-            if written.is_some() && written == modified().ok().map(|time| (hash, time)) {
-                return Ok(None);
+            let is_stored = match written {
+                // The time shows whether the file has been deleted or replaced since.
+                Some(written) => modified().is_ok_and(|time| (hash, time) == written),
+                None => file.read().is_some_and(|stored| hash_of(&stored) == hash),
+            };
+            if !is_stored {
+                file.write(&items)?;
+                if may_prune && let Some(directory) = path.parent() {
+                    prune(directory, clock::time_of_day());
+                }
             }
-            file.write(&items)?;
-            io::Result::Ok(Some((hash, modified()?)))
+            io::Result::Ok((is_stored, (hash, modified()?)))
         };
-        let outcome = spawn_blocking(write)
+        let (was_stored, written) = spawn_blocking(write)
             .await?
             .inspect_err(|error| tracing::debug!(%error, "cannot store the items of a source"))?;
-        self.written = outcome.or(written);
-        Ok(outcome.is_some())
+        self.written = Some(written);
+        Ok(!was_stored)
     }
 
     fn file(&self) -> RecoveryFile<StoredItems> {
         RecoveryFile::new(&self.directory, &self.name)
+    }
+}
+
+fn hash_of(items: &StoredItems) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::default().hash_one(items)
+}
+
+/// Removes the files that no source has written for a long time, because the configuration has changed.
+fn prune(directory: &Path, now: TimeOfDay) {
+    let oldest = SystemTime::UNIX_EPOCH + now.earliest().saturating_sub(MAX_UNUSED_TIME);
+    for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
+        let path = entry.path();
+        let modified = entry.metadata().and_then(|metadata| metadata.modified());
+        if path.extension() == Some(EXTENSION.as_ref()) && modified.is_ok_and(|time| time < oldest)
+        {
+            drop(fs::remove_file(path));
+        }
     }
 }
 

@@ -8,6 +8,7 @@ use parking_lot::MutexGuard;
 use portolan_file_watch::MemoryRetry;
 use portolan_memory::GrowthBudget;
 use portolan_problems::{Problem, ProblemReporter};
+use portolan_proto::Name;
 use portolan_runtime::clock;
 use portolan_table::{LoadState, LocalSource, TableLayerId};
 
@@ -81,6 +82,15 @@ impl<'a> InventoryEdit<'a> {
     pub fn forget_earlier(&mut self, is_gone: impl Fn(&LocalSource) -> bool) {
         self.state.recalled.retain(|item| !is_gone(&item.source));
         self.state.ledger.forget_earlier(&is_gone);
+    }
+
+    /// Drops the rows of earlier items for the names that the source can no longer have.
+    pub fn forget_earlier_names(&mut self, is_gone: impl Fn(&Name) -> bool) {
+        self.state.recalled.retain_mut(|item| {
+            item.rows.retain(|row| !is_gone(&row.owner));
+            !item.rows.is_empty()
+        });
+        self.state.ledger.forget_earlier_names(&is_gone);
     }
 
     /// Sets the addresses to which the source points the names that lead to this host. The rows of earlier

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use portolan_memory::NotEnoughMemory;
+use portolan_proto::Name;
 use portolan_table::{
     HoldReason, ItemLink, LocalSource, RecordRow, RecordSource, SourceRecordsUpdate, TableLayerId,
 };
@@ -213,6 +214,21 @@ impl ItemLedger {
     pub(super) fn forget_earlier(&mut self, is_gone: &dyn Fn(&LocalSource) -> bool) {
         for key in self.keys_where(|source, entry| entry.is_earlier() && is_gone(source)) {
             self.take(&key);
+        }
+    }
+
+    pub(super) fn forget_earlier_names(&mut self, is_gone: &dyn Fn(&Name) -> bool) {
+        let has_gone_name = |entry: &Entry| entry.rows.iter().any(|row| is_gone(&row.owner));
+        for key in self.keys_where(|_, entry| entry.is_earlier() && has_gone_name(entry)) {
+            let Some(entry) = self.take(&key) else {
+                continue;
+            };
+            let mut rows = entry.rows.into_vec();
+            rows.retain(|row| !is_gone(&row.owner));
+            if !rows.is_empty() {
+                let (layer, source) = key;
+                self.insert(Item::new(source, layer, rows), entry.tenure);
+            }
         }
     }
 

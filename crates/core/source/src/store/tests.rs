@@ -1,6 +1,3 @@
-use std::fs;
-use std::path::Path;
-
 use portolan_proto::Rdata;
 use portolan_table::{ItemFacts, ItemLink, ItemPlace, ItemState, PageUrl, RecordRow, SitePort};
 use tempfile::TempDir;
@@ -49,6 +46,34 @@ async fn the_file_is_written_only_if_it_differs_or_is_gone() {
     assert!(write(2).await);
     fs::remove_file(path).unwrap();
     assert!(write(2).await);
+}
+
+#[tokio::test]
+async fn a_restart_without_a_change_writes_nothing() {
+    let directory = TempDir::new().unwrap();
+    for is_first in [true, false] {
+        let mut store = store_in(directory.path());
+        let is_written = store.write(varied_items().into_iter(), &[]).await.unwrap();
+        assert_eq!(is_written, is_first);
+    }
+}
+
+#[test]
+fn only_the_copies_that_have_long_been_unused_are_removed() {
+    let directory = TempDir::new().unwrap();
+    let now = clock::time_of_day();
+    for (name, days, is_kept) in [
+        ("a.items", 31, false),
+        ("b.items", 29, true),
+        ("containers", 31, true),
+    ] {
+        let path = directory.path().join(name);
+        let modified = SystemTime::UNIX_EPOCH + now.earliest() - Duration::from_hours(24 * days);
+        let file = fs::File::create(&path).unwrap();
+        file.set_modified(modified).unwrap();
+        prune(directory.path(), now);
+        assert_eq!(path.exists(), is_kept, "{name}");
+    }
 }
 
 #[tokio::test]

@@ -92,6 +92,18 @@ fn earlier_items_stay_until_they_are_reported_or_forgotten() {
 }
 
 #[test]
+fn an_earlier_item_can_lose_some_of_its_names() {
+    let mut lab = Lab::new();
+    let mut earlier = item("a", 1);
+    earlier.rows.push(row("gone", 2));
+    lab.ledger.insert(earlier, Tenure::Inherited);
+    lab.list([item("gone", 3)]);
+    let gone = row("gone", 0).owner;
+    lab.ledger.forget_earlier_names(&|name| *name == gone);
+    assert_eq!(lab.wait(Duration::ZERO), "a=1");
+}
+
+#[test]
 fn earlier_items_follow_the_address_of_the_host() {
     let address = |last| IpAddr::from([192, 0, 2, last]);
     let mut lab = Lab::new();
