@@ -5,9 +5,10 @@ use std::sync::Arc;
 use portolan_household::Household;
 use portolan_runtime::Tasks;
 use portolan_runtime::clock::now;
+use portolan_source::RowSender;
 use portolan_state::SharedSettings;
 use portolan_table::{LoadState, RecordChangeBatch, SourceRecordsUpdate, TableLayerId};
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{mpsc, watch};
 use tokio::time::sleep_until;
 
 use crate::rows::rows;
@@ -33,10 +34,10 @@ impl CustomRecordSource {
         tasks: &Tasks,
     ) -> Self {
         let served = watch::Sender::new(0);
-        let state = watch::Sender::default();
+        let mut sender = RowSender::new(table);
         let mut opened = settings.opened();
         let source = Self {
-            state: state.subscribe(),
+            state: sender.state(),
             served: served.subscribe(),
             settings,
         };
@@ -54,23 +55,24 @@ impl CustomRecordSource {
                 let Ok((rows, next_end)) = read.await else {
                     return;
                 };
+                let mut changes = Vec::new();
                 if rows != current {
                     current.clone_from(&rows);
-                    let update = SourceRecordsUpdate {
+                    changes.push(SourceRecordsUpdate {
                         layer,
                         source: record_source(),
                         rows,
-                    };
-                    publish(&table, update).await;
+                    });
                 }
-                served.send_replace(version);
                 let reached = if is_open {
                     LoadState::Complete
                 } else {
                     LoadState::Partial
                 };
-                reached.announce(&state);
-
+                if sender.send_and_wait(changes, reached).await.is_err() {
+                    return;
+                }
+                served.send_replace(version);
                 let wake_at = next_end.unwrap_or_else(now);
                 tokio::select! {
                     Ok(()) = snapshots.changed() => {}
@@ -94,16 +96,4 @@ impl CustomRecordSource {
                 .await,
         );
     }
-}
-
-/// Sends the rows to the table, and waits until queries see them or the server stops.
-async fn publish(table: &mpsc::Sender<RecordChangeBatch>, update: SourceRecordsUpdate) {
-    let (done, is_done) = oneshot::channel::<()>();
-    let batch = RecordChangeBatch {
-        changes: vec![update],
-        published: Some(Box::new(move || drop(done))),
-        ..RecordChangeBatch::default()
-    };
-    drop(table.send(batch).await);
-    let _: Result<_, _> = is_done.await;
 }
