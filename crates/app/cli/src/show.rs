@@ -28,6 +28,9 @@ pub fn show_explanation(explanation: &QueryExplanation) -> Vec<String> {
         &explanation.text,
         explanation.remedy.as_deref(),
     );
+    for (owner, url) in explanation.links() {
+        lines.push(format!("Link to {owner}: {url}"));
+    }
     for near in &explanation.near {
         let label = match near.cause {
             AnswerCause::Misspelled => "Similar name",

@@ -256,6 +256,7 @@ mod tests {
         let owner = RecordProvenance {
             kind: "container".to_owned(),
             name: Some(evil.to_owned()),
+            link: Some(evil.to_owned()),
             ..RecordProvenance::default()
         };
         let row = RecordItem {

@@ -161,6 +161,7 @@ pub(crate) fn record_filter(query: &str) -> Result<RecordFilter, UrlParameterErr
         }
     };
     Ok(RecordFilter {
+        has_links: false,
         text: q.map(|text| text.to_lowercase()),
         rtype: rtype.map(|Parsed(ListedType(word))| word),
         host,

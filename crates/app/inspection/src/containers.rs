@@ -12,14 +12,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 pub use portolan_docker::{CONTAINER, ENGINE};
-use portolan_docker::{EngineSnapshot, WorkloadSummary};
+use portolan_docker::{EngineSnapshot, SERVICE, WorkloadSummary};
 use portolan_docker_cluster::ContainerEngineHandle;
 use portolan_memory::{GrowthBudget, NotEnoughMemory};
 use portolan_proto::{Name, Rtype, is_reverse};
 use portolan_proxies::PROXY_PATH;
 use portolan_runtime::clock::now;
 use portolan_table::{
-    HiddenRecordReason, LayerLookupResult, SourceKind, TableRecordListing, TableSnapshot,
+    HiddenRecordReason, LayerLookupResult, LocalSource, RecordSource, SourceKind, SourceOrigin,
+    TableRecordListing, TableSnapshot,
 };
 use serde::{Deserialize, Serialize};
 
@@ -28,6 +29,7 @@ pub use self::item::{ContainerItem, ContainerList};
 pub use self::left_out::LeftOutSummary;
 pub use self::sites::SiteItem;
 use crate::active::ActiveConfigSnapshot;
+use crate::items::kinds::OTHER;
 use crate::records::hidden::TableRecordsOfName;
 use crate::records::owner::{describe, owner};
 use crate::records::record_item;
@@ -49,6 +51,9 @@ pub struct EngineContainers {
 }
 
 /// The host, the name and the short ID of a container. Cloned machines have the same IDs.
+///
+/// A source of which only the title is known has that in place of the name, and an empty ID. It is listed only
+/// if its member reports a container with that title.
 type ContainerKey = (String, String, String);
 
 /// The most memory that the list takes for a source of containers or sites, and for each of its rows.
@@ -82,6 +87,7 @@ impl ServerView {
         let containers: BTreeSet<_> = keys
             .iter()
             .flatten()
+            .filter(|(_, _, id)| !id.is_empty())
             .map(|(host, name, _)| (host, name))
             .collect();
         let members = self.clusters.members();
@@ -161,11 +167,17 @@ impl ServerView {
                         summary.name.clone(),
                         summary.id.clone(),
                     );
+                    if !all.contains_key(&key)
+                        && let Some(facts) = title_keys(&key).find_map(|key| all.remove(&key))
+                    {
+                        all.insert(key.clone(), facts);
+                    }
                     all.entry(key).or_default().add_summary(summary);
                 }
             }
             let mut items: Vec<_> = all
                 .into_iter()
+                .filter(|((_, _, id), _)| !id.is_empty())
                 .map(|(key, facts)| facts.into_item(key, is_authorized))
                 .filter(|item| is_authorized || !item.names.is_empty())
                 .collect();
@@ -191,7 +203,8 @@ pub fn list_memory(sources: usize, rows: usize) -> usize {
 
 /// Estimates the memory of the list of all containers and sites.
 fn memory_of_all(listing: &TableRecordListing) -> usize {
-    let is_listed = |(kind, _): (&SourceKind, _)| kind.is_workload || is_site_kind(kind);
+    let is_listed =
+        |(kind, _): (&SourceKind, _)| kind.is_workload || is_site_kind(kind) || *kind == OTHER;
     let listed: Vec<_> = listing
         .sources()
         .map(|source| source.map(describe).is_some_and(is_listed))
@@ -247,7 +260,7 @@ fn has_local_records(name: &Name, table: &TableSnapshot, config: &ActiveConfigSn
         })
 }
 
-/// Returns the key of each source in the table that is a container.
+/// Returns the key of each source in the table that is or may be a container.
 fn container_keys(
     listing: &TableRecordListing,
     config: &ActiveConfigSnapshot,
@@ -256,14 +269,30 @@ fn container_keys(
     listing
         .sources()
         .map(|source| {
-            let RecordProvenance { host, name, id, .. } = owner(source?, own_host);
+            let owner = owner(source?, own_host);
+            if owner.is(&OTHER) {
+                return Some((owner.host, owner.name?, String::new()));
+            }
+            if !owner.source_kind().is_workload {
+                return None;
+            }
             let host = match source?.workload() {
                 Some(workload) => engine_host(config, &workload.group, own_host),
-                None => host,
+                None => owner.host,
             };
-            Some((host, name?, id?))
+            Some((host, owner.name?, owner.id?))
         })
         .collect()
+}
+
+/// Iterates over the keys that the records of a container or a service have if its member has release 0.3.0.
+fn title_keys((host, name, id): &ContainerKey) -> impl Iterator<Item = ContainerKey> {
+    [&CONTAINER, &SERVICE].into_iter().map(|kind| {
+        let source = LocalSource::new(kind, Arc::default(), name.as_str().into())
+            .with_id(id.as_str().into());
+        let origin = SourceOrigin::of(&RecordSource::Local(source)).on_host(host);
+        (host.clone(), origin.title.to_string(), String::new())
+    })
 }
 
 fn read_records(

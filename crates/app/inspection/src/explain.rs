@@ -29,7 +29,7 @@ use self::query::{ExplainError, ExplainQueryParams, Reader};
 use crate::SecondaryAnswerCause;
 use crate::clients::devices::DeviceList;
 use crate::items::problem::ServerProblemItem;
-use crate::items::{AnswerCause, QueryExplanation};
+use crate::items::{AnswerCause, QueryExplanation, RecordState};
 use crate::status::problems;
 use crate::view::ServerView;
 
@@ -140,7 +140,7 @@ impl Explainer {
                 )
             })
             .collect();
-        let steps = steps::steps(collected, trace);
+        let steps = steps::steps(collected, trace, query.is_authorized);
         let problems = problems::affecting(
             collected,
             &request.qname,
@@ -314,6 +314,10 @@ fn raised_cause<'a>(
         Some((HoldReason::SourceAway, held)) if problem.is_kind(DOCKER_AWAY) => {
             held.source_kind().is_workload && facts.local.owners.iter().any(|owner| owner.here)
         }
+        // The problem of an outage is about the group that is out of reach.
+        Some((HoldReason::SourceAway, held)) if !held.source_kind().is_workload => {
+            problem.can_be_headline() && facts.local.held_group.as_ref() == Some(&problem.subject)
+        }
         Some((HoldReason::MemberDown, owner)) if problem.is_kind(MEMBER_FAILED) => {
             problem.subject == owner.host
         }
@@ -337,8 +341,22 @@ impl QueryExplanation {
         self.rcode == Some(rcode.to_string())
     }
 
+    /// Returns the description and the link of each source of the answer that has a link.
+    pub fn links(&self) -> Vec<(String, &str)> {
+        let mut links = Vec::new();
+        for row in self.steps.iter().flat_map(|step| &step.rows) {
+            if row.state == RecordState::Served
+                && let Some(url) = row.owner.link.as_deref()
+                && links.iter().all(|(_, known)| *known != url)
+            {
+                links.push((row.owner.phrase(), url));
+            }
+        }
+        links
+    }
+
     /// Returns the related problems, without what the explanation says itself: its remedy, the
-    /// upstreams that fail, and the engine or member that is away.
+    /// upstreams that fail, and the source or member that is away.
     pub fn other_problems(&self) -> Vec<ServerProblemItem> {
         let mut problems = self.problems.clone();
         match self.cause {

@@ -182,7 +182,7 @@ pub struct RecordProvenance {
     /// The kind of source.
     #[schemars(extend("enum" = kinds::owner_words()))]
     pub kind: String,
-    /// Name of the container, the service, the pool, the object or the zone.
+    /// The name of the source, such as a container or a zone. For the kind `other`, its description.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
     /// The first characters of the source's ID.
@@ -207,6 +207,13 @@ pub struct RecordProvenance {
     /// The author of the last change to a dynamic record.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub author: Option<String>,
+    /// The machine on which the source runs, if that is not `host`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub place: Option<String>,
+    /// The URL of the page that describes or manages the source. Only authorized requests for records and
+    /// explanations receive it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub link: Option<String>,
 }
 
 /// The addition or removal of a name, as listed in the API.

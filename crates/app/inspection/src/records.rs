@@ -235,7 +235,10 @@ fn offer_rows(
                 .filter(|(_, is_match)| **is_match)
                 .map(|(row, _)| {
                     let reason = reason(&name, row, &all);
-                    let owner = owner(&row.source, host);
+                    let mut owner = owner(&row.source, host);
+                    if filter.has_links {
+                        owner = owner.with_link_of(&row.source);
+                    }
                     record_item(&name, row, config.plugin(row.layer), reason, owner)
                 })
                 .collect()

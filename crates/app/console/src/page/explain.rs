@@ -37,6 +37,8 @@ struct ExplainPage<'a> {
     /// The URL that repeats the explanation with a real query to the upstreams; empty if that is
     /// not needed.
     resolve: String,
+    /// The sources of the answer that have a page, each with its URL.
+    owner_links: Vec<(String, &'a str)>,
     /// Related links, each with its target and text.
     links: Vec<(String, String)>,
     /// The equivalent `portolan explain` command.
@@ -150,6 +152,7 @@ pub(crate) fn explain_page(
         } else {
             String::new()
         },
+        owner_links: explanation.links(),
         links,
         command: command(&explanation.question, query),
     })

@@ -4,7 +4,7 @@ use portolan_admin::url::link;
 use portolan_household::record::CustomRrset;
 use portolan_inspection::active::directive::DirectiveKind;
 use portolan_inspection::clients::devices::Device;
-use portolan_inspection::items::{ExplanationStepResult, RecordState};
+use portolan_inspection::items::ExplanationStepResult;
 use portolan_inspection::text::grouped;
 use portolan_inspection::{ExplanationStep, RecordItem, ServerProblemItem, ServerStatus};
 
@@ -85,7 +85,9 @@ pub(super) struct RecordLine {
     pub(super) value: String,
     /// The source of the record.
     pub(super) owner: String,
-    pub(super) is_served: bool,
+    /// The URL of the source's page.
+    pub(super) owner_link: Option<String>,
+    pub(super) needs_attention: bool,
     /// Whether the record is served, and if not, why.
     pub(super) state: String,
 }
@@ -250,7 +252,8 @@ impl RecordLine {
             rtype: row.rtype.clone(),
             value: row.value.trim_end_matches('.').to_owned(),
             owner: row.owner.phrase(),
-            is_served: row.state == RecordState::Served,
+            owner_link: row.owner.link.clone(),
+            needs_attention: row.needs_attention(),
             state: row.state_phrase(),
         }
     }

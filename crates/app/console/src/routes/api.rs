@@ -220,10 +220,11 @@ pub(crate) async fn explanation(
 /// Returns the requested records with an entity tag, or "not modified" if the client's tag is
 /// current.
 async fn tagged_records(console: &Console, request: &AdminRequest) -> AdminResponse {
-    let filter = match parameters::record_filter(&request.query) {
+    let mut filter = match parameters::record_filter(&request.query) {
         Ok(filter) => filter,
         Err(error) => return RequestError::from(error).into_response(),
     };
+    filter.has_links = request.identity.author().is_some();
     // The tag is never newer than the records, so a client misses no change.
     let tag = console.records.version().await;
     if request.matches_etag(&tag) {

@@ -198,6 +198,7 @@ pub(crate) async fn show_records(console: &Console, request: &AdminRequest) -> A
     };
     // Reverse records are listed only on request, because they may outnumber the forward names.
     filter.is_forward_only = filter.text.is_none() && filter.rtype.is_none();
+    filter.has_links = request.identity.author().is_some();
     let text = filter.text.clone().unwrap_or_default();
     let rtype = filter.rtype.clone().unwrap_or_default();
     let mut list = console.records.page(filter).await;

@@ -11,7 +11,7 @@ use portolan_forward::{ForwardConfig, Resolver};
 use portolan_problems::Problem;
 use portolan_proto::{Class, Name, Opcode, Qname, Rtype};
 use portolan_server::tsig::TsigRequirement;
-use portolan_server::{LocalRecordLayer, QueryTrace, RuntimeServerBlock};
+use portolan_server::{LocalRecordLayer, NameOrigin, QueryTrace, RuntimeServerBlock};
 use portolan_table::TableLayerId;
 
 use super::directive::DirectiveKind;
@@ -226,6 +226,12 @@ impl ActiveServerBlock {
     /// Returns whether the record table layer `layer` belongs to this server block.
     pub(crate) fn has_layer(&self, layer: TableLayerId) -> bool {
         self.layers.iter().any(|it| it.layer == layer)
+    }
+
+    /// Returns the way in which the names of a layer came to be, if the block searches that layer.
+    pub(crate) fn name_origin(&self, layer: TableLayerId) -> Option<NameOrigin> {
+        let found = self.layers.iter().find(|local| local.layer == layer)?;
+        Some(found.origin)
     }
 
     /// Returns the kind of the block's source of names with this directive name, if it has one.

@@ -33,7 +33,8 @@ pub struct SiteItem {
     pub owner: RecordProvenance,
     /// The reason why the name does not point to the proxy, if it does not.
     pub reason: Option<String>,
-    /// Whether a rule gives the site no name, because the proxy does not serve it to the LAN. That is no fault.
+    /// Whether a rule gives the site no name, because the proxy does not serve it to the LAN, or serves it
+    /// without TLS while another has TLS. That is no fault.
     #[serde(default)]
     pub left_out: bool,
 }
@@ -135,6 +136,16 @@ fn read_sites(
         for (row, (kind, details)) in current.filter_map(|(row, source)| Some((row, source?))) {
             let owner = RecordProvenance::new(kind, details.clone(), own_host);
             let key = sort_key(&owner, &name);
+            if row.hidden == Some(HiddenRecordReason::WithoutTls) {
+                sites
+                    .entry(key)
+                    .or_insert_with(|| without_tls(&name, owner));
+                continue;
+            }
+            // The site with TLS may be on the same host.
+            if sites.get(&key).is_some_and(|site| site.left_out) {
+                sites.remove(&key);
+            }
             let record = record_item(&name, row, "", records.for_all_blocks(config, row), owner);
             let site = sites.entry(key).or_insert_with(|| SiteItem {
                 name: display_name(&name),
@@ -154,6 +165,18 @@ fn read_sites(
         }
     });
     sites
+}
+
+fn without_tls(name: &Name, owner: RecordProvenance) -> SiteItem {
+    let reason = "It has no TLS, so the name points to another site that has.";
+    SiteItem {
+        name: display_name(name),
+        addresses: Vec::new(),
+        url: None,
+        owner,
+        reason: Some(reason.to_owned()),
+        left_out: true,
+    }
 }
 
 fn sort_key(owner: &RecordProvenance, name: &Name) -> (bool, String, String) {

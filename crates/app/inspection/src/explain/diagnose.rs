@@ -16,6 +16,7 @@ use super::facts::{
     LocalRecordPresence, QueryFacts, RoutingFacts, UnservedNameReason, UnservedNameSource,
 };
 use crate::active::directive::DirectiveKind;
+use crate::items::kinds::OTHER;
 use crate::items::{AnswerCause, RecordProvenance, SecondaryAnswerCause};
 use crate::text::age::age;
 use crate::text::{capitalize, join_abridged, join_list};
@@ -147,9 +148,13 @@ impl QueryFacts {
                 let text = format!("The CNAME chain is {}. {}", chain.join(", "), self.effect());
                 let found = QueryDiagnosis::new(AnswerCause::AliasLoop, title, text);
                 Some(match self.local.owners.first() {
-                    Some(owner) => {
+                    Some(owner) if owner.source_kind().is_workload => {
                         found.with_remedy(format!("Change portolan.target of {}.", owner.short()))
                     }
+                    Some(owner) => found.with_remedy(format!(
+                        "Change the target of this alias, which comes from {}.",
+                        owner.short()
+                    )),
                     None => found,
                 })
             }
@@ -223,6 +228,14 @@ impl QueryFacts {
                 "Docker has been unreachable for {duration}, so new containers are not seen."
             );
             return Some(found(AnswerCause::DockerAway, text));
+        }
+        if let Some((source, duration)) = &self.missing.away_source {
+            let duration = age(*duration);
+            let text = format!(
+                "The source {source} has been unreachable for {duration}, so its new names are \
+                 not seen."
+            );
+            return Some(found(AnswerCause::SourceAway, text));
         }
         if self.forwarding.cached.is_some() {
             return None;
@@ -418,19 +431,22 @@ impl QueryFacts {
             UnservedNameReason::LeftOut { cause, why, remedy } => (
                 cause.clone(),
                 format!("{has} this name, but {why}."),
-                (*remedy).to_owned(),
+                remedy.to_string(),
             ),
             UnservedNameReason::LeftOutSite(site) => self.describe_left_out(&near_miss.owner, site),
-            UnservedNameReason::OtherBlock(other) => self.other_block(&near_miss.owner, other),
+            UnservedNameReason::OtherBlock { block, directive } => {
+                self.other_block(&near_miss.owner, block, directive)
+            }
         }
     }
 
     /// Returns the cause, a description and a suggested fix for a name that the source `owner`
-    /// provides only in another server block.
+    /// provides only through `directive` in another server block.
     fn other_block(
         &self,
         owner: &RecordProvenance,
         other: &ConfigDirectiveRef,
+        directive: &str,
     ) -> (AnswerCause, String, String) {
         let who = capitalize(&owner.short());
         let other = quoted(other).phrase();
@@ -445,8 +461,10 @@ impl QueryFacts {
             "." => quoted(query_block),
             _ => query_block.clone(),
         };
-        let remedy = if owner.source_kind().is_workload {
-            format!("Add docker-cluster to {}.", query_block.name)
+        // Nobody can write such names into a server block.
+        let is_discovered = owner.source_kind().group.has_connection || owner.is(&OTHER);
+        let remedy = if is_discovered {
+            format!("Add {directive} to {}.", query_block.name)
         } else {
             format!("Add the name to the server block {}.", query_block.name)
         };
@@ -462,7 +480,8 @@ impl QueryFacts {
             .first()
             .filter(|it| !it.why.is_left_out_wildcard())
             .filter(|it| {
-                self.routing.block.is_some() || matches!(it.why, UnservedNameReason::OtherBlock(_))
+                self.routing.block.is_some()
+                    || matches!(it.why, UnservedNameReason::OtherBlock { .. })
             })
     }
 

@@ -1,13 +1,16 @@
 //! The facts that are gathered about a query in order to explain its answer.
 
 pub mod collect;
+mod inventory;
 mod kubernetes;
 mod left_out;
 mod matches;
+mod precedence;
 pub(crate) mod rows;
 mod split;
 pub mod zones;
 
+use std::borrow::Cow;
 use std::net::IpAddr;
 use std::time::Duration;
 
@@ -70,8 +73,12 @@ pub struct LocalNameFacts {
     pub(crate) aliases: Vec<String>,
     /// The sources of the records in the answer.
     pub owners: Vec<RecordProvenance>,
-    /// A source whose records for the name are shadowed, and the directive that shadows them.
-    pub(crate) shadowed: Option<(RecordProvenance, String)>,
+    /// A source whose records for the name are shadowed, and the reason for that.
+    pub(crate) shadowed: Option<(RecordProvenance, Precedence)>,
+    /// A container whose generated name yields to the source of the answer.
+    pub(crate) generated: Option<YieldedGeneratedName>,
+    /// The sites that yield to the source of the answer, because they have no TLS.
+    pub(crate) without_tls: Vec<RecordProvenance>,
     /// A source whose records for the name the zone ignores.
     pub(crate) hidden_by_zone: Option<RecordProvenance>,
     /// The wildcard that answers for the name, if any.
@@ -83,6 +90,8 @@ pub struct LocalNameFacts {
     pub(crate) held: Vec<(RecordProvenance, Duration)>,
     /// The reason why records in the answer are held, if they are, and their source.
     pub(crate) hold: Option<(HoldReason, RecordProvenance)>,
+    /// The name of that source's group, such as its server, unless the source is on another member.
+    pub(crate) held_group: Option<String>,
     /// The macvlan or ipvlan network of the name's only container and its address there, if the name
     /// points elsewhere.
     pub(crate) lan_address: Option<(String, IpAddr)>,
@@ -90,6 +99,24 @@ pub struct LocalNameFacts {
     pub(crate) hidden_types: Option<HiddenRecordTypes>,
     /// The reason why the query is left to the upstreams although a local name matches it.
     pub(crate) passed_on: Option<PassReason>,
+}
+
+/// The reason why the answer takes precedence over the records of another source.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Precedence {
+    /// This directive runs first.
+    Directive(&'static str),
+    /// The member with this name has a source of a higher rank.
+    Member(String),
+}
+
+/// A name from a pattern, which a site or another shared item has too.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct YieldedGeneratedName {
+    /// The container for which it is generated.
+    pub(crate) owner: RecordProvenance,
+    /// A name that still leads to that container.
+    pub(crate) other_name: Option<String>,
 }
 
 /// The possible reasons why a queried name has no local records.
@@ -105,6 +132,8 @@ pub struct MissingNameFacts {
     pub(crate) former_owner: Option<FormerNameSource>,
     /// The time for which Docker has been unreachable, if its containers could provide the name.
     pub(crate) docker_unreachable_for: Option<Duration>,
+    /// The name of another unreachable source that could provide the name, and the duration of its outage.
+    pub(crate) away_source: Option<(String, Duration)>,
     /// The reason why a Kubernetes cluster that may provide the name is not being watched.
     pub(crate) kubernetes: Option<KubernetesFailure>,
     /// Whether the query fails because the initial object lists of a Kubernetes cluster have not
@@ -327,7 +356,12 @@ pub(crate) enum UnservedNameReason {
     /// There is no address for the name.
     NoAddress,
     /// The source belongs to another server block.
-    OtherBlock(ConfigDirectiveRef),
+    OtherBlock {
+        /// That server block.
+        block: ConfigDirectiveRef,
+        /// The directive that has the source there.
+        directive: &'static str,
+    },
     /// The source is skipped for a reason that no other variant covers, as with an ignored
     /// Kubernetes object.
     LeftOut {
@@ -336,7 +370,7 @@ pub(crate) enum UnservedNameReason {
         /// A sentence fragment that says why the source is skipped.
         why: String,
         /// The suggested fix.
-        remedy: &'static str,
+        remedy: Cow<'static, str>,
     },
     /// A rule gives no name to the site of a proxy.
     LeftOutSite(LeftOutFacts),
@@ -401,7 +435,7 @@ impl UnservedNameReason {
                 | Self::BadName { .. }
                 | Self::NotSelected { .. }
                 | Self::NoAddress
-                | Self::OtherBlock(_)
+                | Self::OtherBlock { .. }
         )
     }
 

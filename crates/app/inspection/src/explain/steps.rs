@@ -37,8 +37,13 @@ enum QueryStepKind {
     Other,
 }
 
-/// Returns a step for each directive of the block that handles the query, in execution order.
-pub(crate) fn steps(collected: &CollectedQueryFacts, trace: &QueryTrace) -> Vec<ExplanationStep> {
+/// Returns a step for each directive of the block that handles the query, in execution order. The owners of
+/// their rows have links only if the reader `is_authorized`.
+pub(crate) fn steps(
+    collected: &CollectedQueryFacts,
+    trace: &QueryTrace,
+    is_authorized: bool,
+) -> Vec<ExplanationStep> {
     let block = trace.block.as_ref();
     let Some(block) = block.and_then(|block| collected.layout.block(block)) else {
         return Vec::new();
@@ -140,7 +145,7 @@ pub(crate) fn steps(collected: &CollectedQueryFacts, trace: &QueryTrace) -> Vec<
             result,
             text,
             written: location.or_else(|| Some(written.clone())),
-            rows: rows(collected, trace, block, name),
+            rows: rows(collected, trace, block, name, is_authorized),
         });
     }
     steps
@@ -478,6 +483,7 @@ fn rows(
     trace: &QueryTrace,
     block: &ActiveServerBlock,
     name: &str,
+    is_authorized: bool,
 ) -> Vec<RecordItem> {
     let mine: Vec<TableLayerId> = layers(block, name).collect();
     let rows = collected
@@ -491,7 +497,11 @@ fn rows(
             .reason
             .clone()
             .or_else(|| (!is_served).then_some(UnservedRecordReason::EarlierStage));
-        record_item(&entry.name, &entry.row, name, reason, entry.owner.clone())
+        let mut owner = entry.owner.clone();
+        if is_authorized {
+            owner = owner.with_link_of(&entry.row.source);
+        }
+        record_item(&entry.name, &entry.row, name, reason, owner)
     };
     rows.map(to_api_row).collect()
 }

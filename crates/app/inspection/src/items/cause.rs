@@ -68,7 +68,7 @@ pub enum AnswerCause {
     Failed,
     /// The query goes to the upstreams.
     Forwarded,
-    /// The records are held while their container, engine or member is away.
+    /// The records are held while their owner, its source or its member is away.
     Held,
     /// Another Kubernetes object takes precedence for the name.
     Hidden,
@@ -82,7 +82,7 @@ pub enum AnswerCause {
     KubernetesAway,
     /// A Kubernetes cluster forbids listing a kind of object.
     KubernetesForbidden,
-    /// A proxy has a site for the name, but does not serve it to the LAN.
+    /// A source leaves the name out, as a proxy does with a site that it does not serve to the LAN.
     LeftOut,
     /// The name's only container is in its linger time.
     Lingers,
@@ -138,13 +138,15 @@ pub enum AnswerCause {
     RuleNotRead,
     /// Safe search answers with an alias.
     SafeSearch,
+    /// A source of names is unreachable, so its new names are not seen.
+    SourceAway,
     /// The name is a special-use name, which is not forwarded.
     Special,
-    /// The container or service that has the name is not running.
+    /// The container or other item that has the name is not running.
     Stopped,
     /// The query asks for a zone transfer.
     Transfer,
-    /// The container that has the name is not healthy.
+    /// The container or other item that has the name is not healthy.
     Unhealthy,
     /// The name is not local, and does not fall through.
     Unknown,

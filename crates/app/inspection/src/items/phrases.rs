@@ -14,6 +14,8 @@ impl RecordItem {
             UnservedRecordReason::BesideOtherData => "the name has other records",
             UnservedRecordReason::SeveralAliases => "another alias comes first",
             UnservedRecordReason::EarlierStage => "another directive comes first",
+            UnservedRecordReason::OtherMember => "a source on another member comes first",
+            UnservedRecordReason::WithoutTls => "it has no TLS, and another site with the name has",
             UnservedRecordReason::NotAsked => {
                 "queries for the name are rewritten or go to another server block"
             }
@@ -31,15 +33,23 @@ impl RecordItem {
             UnservedRecordReason::Down if self.owner.is(&SourceKind::CONFIG) => {
                 "a container has the name"
             }
+            UnservedRecordReason::Down if !self.owner.source_kind().is_workload => {
+                "it is on standby, and another source has the name"
+            }
             UnservedRecordReason::Down => "its container is not running",
             UnservedRecordReason::Other(word) => word,
         };
         format!("{}: {why}", self.state)
     }
+
+    /// Returns whether the record is hidden for a reason that its owner may not intend.
+    pub fn needs_attention(&self) -> bool {
+        !matches!(self.reason, None | Some(UnservedRecordReason::WithoutTls))
+    }
 }
 
 impl RecordProvenance {
-    /// Describes a source of `kind`. `own_host` is the name of this host.
+    /// Describes a source of `kind`, without its [link](Self::with_link_of). `own_host` is the name of this host.
     pub fn new(kind: &SourceKind, details: SourceDetails, own_host: &str) -> Self {
         Self {
             kind: kind.word.to_owned(),
@@ -52,6 +62,8 @@ impl RecordProvenance {
             line: details.line,
             router: details.router,
             author: details.author,
+            place: details.place,
+            link: None,
         }
     }
 
@@ -73,7 +85,7 @@ impl RecordProvenance {
             file: self.file.clone(),
             line: self.line,
             router: self.router.clone(),
-            place: None,
+            place: self.place.clone(),
             link: None,
             author: self.author.clone(),
             host: (!self.here).then(|| self.host.clone()),
@@ -114,6 +126,11 @@ mod tests {
         assert_eq!(describe(RecordState::Served, None), "served");
         let hidden = describe(RecordState::Hidden, Some(UnservedRecordReason::ZoneData));
         assert_eq!(hidden, "hidden: the zone has its own records");
+        let standby = describe(RecordState::Hidden, Some(UnservedRecordReason::Down));
+        assert_eq!(
+            standby,
+            "hidden: it is on standby, and another source has the name"
+        );
         let newer = UnservedRecordReason::Other("newer".to_owned());
         assert_eq!(describe(RecordState::Hidden, Some(newer)), "hidden: newer");
     }

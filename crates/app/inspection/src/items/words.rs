@@ -51,6 +51,10 @@ pub enum UnservedRecordReason {
     SeveralAliases,
     /// Another directive answers the queries first.
     EarlierStage,
+    /// A source of a higher rank on another member has the name.
+    OtherMember,
+    /// The record belongs to a site without TLS, and another site with the name has TLS.
+    WithoutTls,
     /// Queries for the name are rewritten or go to another server block.
     NotAsked,
     /// The zone has its own records.
@@ -67,9 +71,9 @@ pub enum UnservedRecordReason {
     NoAddress,
     /// The record limit is exceeded.
     TooMany,
-    /// The record is held, and another container has the name.
+    /// The record is held, and another source has the name.
     Held,
-    /// The container is not running, or the record stands in for one that is.
+    /// The record is on standby, as that of a stopped container is, and another source has the name.
     Down,
     /// A word that this release does not know.
     #[serde(untagged)]
@@ -270,8 +274,8 @@ mod tests {
         kubernetes_forbidden left_out lingers member_away missing misspelled no_address \
         no_block no_listener no_public_address no_upstream not_accepted not_allowed not_in_etcd \
         not_in_zone not_read not_selected nowhere offline only_published other_block \
-        other_type paused pool public_alias removed rule_not_read safe_search special \
-        stopped transfer unhealthy unknown update_refused whoami wildcard wrong_label \
+        other_type paused pool public_alias removed rule_not_read safe_search source_away \
+        special stopped transfer unhealthy unknown update_refused whoami wildcard wrong_label \
         zone zone_missing";
 
     #[test]
@@ -284,7 +288,8 @@ mod tests {
         check_words("served hidden", RecordState::Other);
         check_words(
             "beside_other_data several_aliases earlier_stage not_asked zone_data delegated \
-             signed_zone zone_missing check_fails no_address too_many held down",
+             signed_zone zone_missing check_fails no_address too_many held down other_member \
+             without_tls",
             UnservedRecordReason::Other,
         );
         check_words("came went", NameChangeKind::Other);

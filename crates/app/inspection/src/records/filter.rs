@@ -22,6 +22,8 @@ pub struct RecordFilter {
     pub state: Option<RecordState>,
     /// Whether reverse names are omitted.
     pub is_forward_only: bool,
+    /// Whether the owners have their links, which only authorized readers may get.
+    pub has_links: bool,
     /// The name after which the page starts.
     pub after: Option<Name>,
     /// The maximum number of names on a page.

@@ -3,8 +3,8 @@
 use portolan_authority::active_zones::ActiveZone;
 use portolan_config::DirectivePlace;
 use portolan_proto::{Name, Rdata, RrsetRef, Rtype};
-use portolan_server::QueryTrace;
-use portolan_table::{HiddenRecordReason, RecordServingStatus, TableSnapshot};
+use portolan_server::{NameOrigin, QueryTrace};
+use portolan_table::{HiddenRecordReason, RecordServingStatus, TableLayerId, TableSnapshot};
 use portolan_zone::Zone;
 
 use crate::active::ActiveConfigSnapshot;
@@ -102,13 +102,30 @@ impl TableRecordsOfName<'_> {
         {
             return Some(UnservedRecordReason::EarlierStage);
         }
-        let is_served = match running.local_answer(self.snapshot, qname, rtype) {
+        match running.local_answer(self.snapshot, qname, rtype) {
             // The snapshot may be a moment older or newer than the rows.
-            answer if is_owner => answer.is_none_or(|(layer, _)| layer == row.layer),
-            Some((layer, set)) => layer == row.layer && contains(set, &row.rdata),
-            None => false,
-        };
-        (!is_served).then_some(UnservedRecordReason::EarlierStage)
+            None if is_owner => None,
+            Some((layer, _)) if layer != row.layer => Some(self.outranked_by(block, layer)),
+            Some((_, set)) if is_owner || contains(set, &row.rdata) => None,
+            _ => Some(UnservedRecordReason::EarlierStage),
+        }
+    }
+
+    /// Returns the reason for hiding the rows that lose the name to those of `layer`.
+    fn outranked_by(self, block: &ActiveServerBlock, layer: TableLayerId) -> UnservedRecordReason {
+        let mut winners = self
+            .all
+            .iter()
+            .filter(|row| row.layer == layer && row.hidden.is_none())
+            .peekable();
+        // The directive that receives the names of other members has no part in their rank.
+        let is_received = block.name_origin(layer) == Some(NameOrigin::Shared)
+            && winners.peek().is_some()
+            && winners.all(|row| row.source.local().is_none());
+        if is_received {
+            return UnservedRecordReason::OtherMember;
+        }
+        UnservedRecordReason::EarlierStage
     }
 
     /// Returns why a record from the record table was left out when its name was merged into a
@@ -127,13 +144,12 @@ impl TableRecordsOfName<'_> {
             .iter()
             .take_while(|local| local.layer != row.layer)
             .flat_map(|local| self.all.iter().filter(|row| row.layer == local.layer));
+        let winner = earlier.find(|other| zone_contains(content, self.owner, &other.rdata));
         match state_at(zone, self.owner) {
             ZoneState::Delegated(_) => Some(UnservedRecordReason::Delegated),
             ZoneState::Signed => Some(UnservedRecordReason::SignedZone),
             _ if zone_contains(content, self.owner, &row.rdata) => None,
-            _ if earlier.any(|other| zone_contains(content, self.owner, &other.rdata)) => {
-                Some(UnservedRecordReason::EarlierStage)
-            }
+            _ if let Some(winner) = winner => Some(self.outranked_by(block, winner.layer)),
             _ => Some(UnservedRecordReason::ZoneData),
         }
     }
@@ -245,7 +261,8 @@ fn in_layer(row: &RecordServingStatus) -> Option<UnservedRecordReason> {
         HiddenRecordReason::Down => UnservedRecordReason::CheckFails,
         HiddenRecordReason::NoAddress => UnservedRecordReason::NoAddress,
         HiddenRecordReason::RrsetFull => UnservedRecordReason::TooMany,
-        // The remaining reasons all concern containers that are not running.
+        HiddenRecordReason::WithoutTls => UnservedRecordReason::WithoutTls,
+        // The remaining reason is that the row is on standby.
         _ => UnservedRecordReason::Down,
     })
 }

@@ -1,7 +1,7 @@
 //! Converts record sources into the owner descriptions shown to users.
 
 use portolan_table::change_history::ChangeLogEntry;
-use portolan_table::{RecordSource, SourceDetails, SourceKind, SourceOrigin};
+use portolan_table::{ItemLink, RecordSource, SourceDetails, SourceKind, SourceOrigin};
 
 use crate::items::{NameChangeItem, NameChangeKind, RecordProvenance, kinds};
 use crate::text::format_timestamp;
@@ -24,19 +24,31 @@ pub(crate) fn describe(source: &RecordSource) -> (&'static SourceKind, SourceDet
     }
 }
 
-/// Describes a source of another member. Only its title is known if that member has release 0.3.0, or a kind
-/// of source that this release lacks.
+/// Describes a source of another member. Its title stands in for the words of its kind if that member has
+/// release 0.3.0, or a kind of source that this release lacks.
 fn describe_origin(origin: &SourceOrigin) -> (&'static SourceKind, SourceDetails) {
-    if let Some(item) = &origin.item
-        && let Some(kind) = kinds::known(&item.kind)
-    {
-        return (kind, item.as_source(kind).details());
+    let mut details = SourceDetails::default();
+    if let Some(item) = &origin.item {
+        if let Some(kind) = kinds::known(&item.kind) {
+            return (kind, item.as_source(kind).details());
+        }
+        details.place = item.facts.place.as_ref().map(ToString::to_string);
+        details.link.clone_from(&item.facts.link);
     }
-    let details = SourceDetails {
-        name: Some(origin.title.to_string()),
-        ..SourceDetails::default()
-    };
+    details.name = Some(origin.title.to_string());
     (&kinds::OTHER, details)
+}
+
+impl RecordProvenance {
+    /// Adds the page of `source`, if it has one. Only authorized readers may get it.
+    #[must_use]
+    pub fn with_link_of(mut self, source: &RecordSource) -> Self {
+        let (_, details) = describe(source);
+        if let Some(ItemLink::Page(url)) = details.link {
+            self.link = Some(url.as_str().to_owned());
+        }
+        self
+    }
 }
 
 /// Converts a change log entry to a list item. `host` is the name of this host.
@@ -57,7 +69,7 @@ pub fn change_item(entry: &ChangeLogEntry, host: &str) -> NameChangeItem {
 #[cfg(test)]
 mod tests {
     use portolan_docker::WorkloadKind;
-    use portolan_table::Annotation;
+    use portolan_table::{Annotation, ItemFacts, ItemPlace, LocalSource, PageUrl, SitePort};
 
     use super::*;
 
@@ -97,6 +109,51 @@ mod tests {
             (RecordSource::config(), "the configuration"),
         ] {
             assert_eq!(owner(&source, "nas").phrase(), expected);
+        }
+    }
+
+    #[test]
+    fn an_item_of_an_unknown_kind_keeps_its_title_place_and_page() {
+        let url = "https://192.0.2.9/#104";
+        let source = remote_guest(PageUrl::new(url).map(ItemLink::Page));
+        let plain = owner(&source, "nas");
+        assert_eq!(plain.kind, "other");
+        assert_eq!(plain.phrase(), "guest wiki on attic");
+        assert_eq!(plain.place.as_deref(), Some("rack"));
+        assert_eq!(plain.link, None);
+        assert_eq!(plain.with_link_of(&source).link.as_deref(), Some(url));
+    }
+
+    #[test]
+    fn the_port_of_a_site_is_no_link_of_its_owner() {
+        let port = SitePort {
+            number: 443,
+            is_https: true,
+        };
+        let source = remote_guest(Some(ItemLink::Site(port)));
+        assert_eq!(owner(&source, "nas").with_link_of(&source).link, None);
+    }
+
+    fn remote_guest(link: Option<ItemLink>) -> RecordSource {
+        static GUEST: SourceKind = SourceKind {
+            word: "guest",
+            label: "guest",
+            ..SourceKind::ITEM
+        };
+        let place = ItemPlace {
+            name: "rack".into(),
+            line: None,
+        };
+        let facts = ItemFacts {
+            place: Some(place),
+            link,
+            ..ItemFacts::default()
+        };
+        let guest = LocalSource::new(&GUEST, "api".into(), "wiki".into()).with_facts(facts);
+        RecordSource::Remote {
+            member: "attic#00c0ffee00c0ffee".into(),
+            key: 1,
+            origin: Annotation(SourceOrigin::of(&RecordSource::Local(guest)).on_host("attic")),
         }
     }
 }

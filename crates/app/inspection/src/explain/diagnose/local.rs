@@ -1,7 +1,7 @@
 //! Diagnosis of answers from local records.
 
 use super::{MAX_VALUES, QueryDiagnosis, hold};
-use crate::explain::facts::LocalNameFacts;
+use crate::explain::facts::{LocalNameFacts, Precedence};
 use crate::items::{AnswerCause, RecordProvenance};
 use crate::text::age::age;
 use crate::text::{capitalize, join_abridged};
@@ -12,28 +12,20 @@ impl LocalNameFacts {
         if let (Some(linger), [owner]) = (self.linger, &self.owners[..]) {
             return hold::diagnose_linger(linger, title, owner);
         }
-        if let Some((owner, before)) = &self.shadowed {
-            let text = format!(
-                "{} {} is shadowed by {before}, which runs first.",
-                self.attribution(""),
-                capitalize(&owner.phrase()),
-            );
-            let is_line = self
-                .owners
-                .first()
-                .is_some_and(|owner| owner.line.is_some());
-            let what = if is_line { "line" } else { "other record" };
-            let noun = owner.source_kind().noun;
-            let remedy = format!("Remove the {what} if the {noun} should answer.");
-            return QueryDiagnosis::new(AnswerCause::Covered, title, text).with_remedy(remedy);
+        if let Some((owner, precedence)) = &self.shadowed {
+            return self.diagnose_shadowed(title, owner, precedence);
         }
-        let found = match &self.wildcard {
-            Some(wildcard) => {
-                let by = format!(", through the wildcard {wildcard}");
-                QueryDiagnosis::new(AnswerCause::Wildcard, title, self.attribution(&by))
-            }
-            None => QueryDiagnosis::new(AnswerCause::Known, title, self.attribution("")),
+        let (mut cause, how) = match &self.wildcard {
+            Some(wildcard) => (
+                AnswerCause::Wildcard,
+                format!(", through the wildcard {wildcard}"),
+            ),
+            None => (AnswerCause::Known, String::new()),
         };
+        if self.generated.is_some() {
+            cause = AnswerCause::Covered;
+        }
+        let found = QueryDiagnosis::new(cause, title, self.attribution(&how));
         match &self.hold {
             Some((reason, owner)) => {
                 QueryDiagnosis::new(AnswerCause::Held, found.title, found.text)
@@ -47,8 +39,37 @@ impl LocalNameFacts {
         }
     }
 
+    /// Diagnoses an answer that hides the records which someone has written for `loser`.
+    fn diagnose_shadowed(
+        &self,
+        title: String,
+        loser: &RecordProvenance,
+        precedence: &Precedence,
+    ) -> QueryDiagnosis {
+        let (fate, what) = match precedence {
+            Precedence::Directive(directive) => {
+                let is_line = self
+                    .owners
+                    .first()
+                    .is_some_and(|owner| owner.line.is_some());
+                let what = if is_line { "line" } else { "other record" };
+                let fate = format!("is shadowed by {directive}, which runs first");
+                (fate, what.to_owned())
+            }
+            Precedence::Member(member) => (
+                "has the name too, but ranks lower".to_owned(),
+                format!("name on {member}"),
+            ),
+        };
+        let who = capitalize(&loser.phrase());
+        let text = format!("{} {who} {fate}.", self.attribution(""));
+        let noun = loser.source_kind().noun;
+        let remedy = format!("Remove the {what} if the {noun} should answer.");
+        QueryDiagnosis::new(AnswerCause::Covered, title, text).with_remedy(remedy)
+    }
+
     /// Returns sentences that name the sources of the answer, with `how` appended to the first.
-    /// They also mention addresses that are only served for a while longer.
+    /// They also mention addresses that are only served for a while longer, and sources that yield by design.
     pub(super) fn attribution(&self, how: &str) -> String {
         let is_live = |owner: &&RecordProvenance| self.held.iter().all(|(held, _)| held != *owner);
         let owners: Vec<String> = self
@@ -64,6 +85,11 @@ impl LocalNameFacts {
                 join_abridged(&owners, MAX_VALUES)
             )],
         };
+        sentences.extend(self.describe_generated());
+        sentences.extend(self.without_tls.iter().take(MAX_VALUES).map(|site| {
+            let site = capitalize(&site.phrase());
+            format!("{site} has no TLS, so it yields to the site that has.")
+        }));
         sentences.extend(self.held.iter().take(MAX_VALUES).map(|(owner, left)| {
             format!(
                 "{} has lost its addresses, and address_hold keeps the last ones for another {}.",
@@ -77,5 +103,15 @@ impl LocalNameFacts {
                 .map(|(reason, owner)| hold::describe(*reason, owner)),
         );
         sentences.join(" ")
+    }
+
+    fn describe_generated(&self) -> Option<String> {
+        let generated = self.generated.as_ref()?;
+        let container = generated.owner.phrase();
+        let rule = format!("It takes precedence over the name that is generated for {container}");
+        Some(match &generated.other_name {
+            Some(name) => format!("{rule}, which still has the name {name}."),
+            None => format!("{rule}."),
+        })
     }
 }

@@ -2,10 +2,12 @@ use std::time::Duration;
 
 use portolan_corefile::source::{LocalDataKind, SourceTraits};
 use portolan_docker::Linger;
+use portolan_table::HoldReason;
 
 use super::*;
 use crate::explain::facts::{
-    CacheEntryFacts, ForwardingFacts, LocalNameFacts, MissingNameFacts, UpstreamFacts,
+    CacheEntryFacts, ForwardingFacts, LocalNameFacts, MissingNameFacts, Precedence, UpstreamFacts,
+    YieldedGeneratedName,
 };
 
 const NAME: &str = "app.example.org";
@@ -69,6 +71,24 @@ fn line(number: usize) -> RecordProvenance {
         host: "nas".to_owned(),
         here: true,
         ..RecordProvenance::default()
+    }
+}
+
+/// Returns a site of Caddy on another host.
+fn site(host: &str) -> RecordProvenance {
+    RecordProvenance {
+        kind: "caddy-site".to_owned(),
+        file: Some("Caddyfile".to_owned()),
+        line: Some(3),
+        host: host.to_owned(),
+        ..RecordProvenance::default()
+    }
+}
+
+fn other_block(zone: &str, written: Option<&str>) -> UnservedNameReason {
+    UnservedNameReason::OtherBlock {
+        block: config_ref(zone, written),
+        directive: "docker-cluster",
     }
 }
 
@@ -167,7 +187,7 @@ fn local_answers_name_their_sources() {
         (
             QueryFacts {
                 local: LocalNameFacts {
-                    shadowed: Some((web(), "hosts".to_owned())),
+                    shadowed: Some((web(), Precedence::Directive("hosts"))),
                     ..known(&["192.0.2.99"], vec![line(3)]).local
                 },
                 ..known(&["192.0.2.99"], vec![line(3)])
@@ -192,6 +212,50 @@ fn local_answers_name_their_sources() {
     ] {
         check(&facts, cause, expected);
     }
+}
+
+#[test]
+fn a_generated_name_yields_to_a_site_without_any_advice() {
+    let mut facts = known(&["192.0.2.11"], vec![site("attic")]);
+    facts.local.generated = Some(YieldedGeneratedName {
+        owner: container("app", true),
+        other_name: Some("app.nas.example.org".to_owned()),
+    });
+    let expected = "@ is 192.0.2.11. The answer comes from the Caddy site at Caddyfile:3 on attic. It \
+                    takes precedence over the name that is generated for container app on this \
+                    host, which still has the name app.nas.example.org.";
+    check(&facts, "covered", expected);
+}
+
+#[test]
+fn a_source_that_loses_to_another_member_is_not_blamed_on_a_directive() {
+    let mut facts = known(&["192.0.2.11"], vec![site("attic")]);
+    facts.local.shadowed = Some((site("shed"), Precedence::Member("attic".to_owned())));
+    let expected = "@ is 192.0.2.11. The answer comes from the Caddy site at Caddyfile:3 on attic. The \
+                    Caddy site at Caddyfile:3 on shed has the name too, but ranks lower. -> Remove \
+                    the name on attic if the site should answer.";
+    check(&facts, "covered", expected);
+}
+
+#[test]
+fn a_site_without_tls_yields_without_any_advice() {
+    let mut facts = known(&["192.0.2.11"], vec![site("attic")]);
+    facts.local.without_tls = vec![site("shed")];
+    let expected = "@ is 192.0.2.11. The answer comes from the Caddy site at Caddyfile:3 on attic. The \
+                    Caddy site at Caddyfile:3 on shed has no TLS, so it yields to the site that has.";
+    check(&facts, "known", expected);
+}
+
+#[test]
+fn a_site_on_a_stopped_member_gets_no_advice_about_docker() {
+    let mut facts = known(&["192.0.2.11"], vec![site("attic")]);
+    facts.local.hold = Some((HoldReason::MemberDown, site("attic")));
+    let (found, _) = diagnose(&facts);
+    assert!(!found.text.contains("container"), "{}", found.text);
+    assert_eq!(
+        found.remedy.as_deref(),
+        Some("Check that Portolan is running on attic.")
+    );
 }
 
 #[test]
@@ -308,7 +372,7 @@ fn near_misses_are_explained() {
         ),
         (
             web(),
-            UnservedNameReason::OtherBlock(config_ref(".", Some("Corefile:1"))),
+            other_block(".", Some("Corefile:1")),
             "other_block",
             "Container web has this name in the server block \".\" (Corefile:1), but the query \
              goes to example.org (Corefile:20). % -> Add docker-cluster to example.org.",
@@ -350,7 +414,7 @@ fn the_root_block_is_named_in_a_remedy() {
         missing: MissingNameFacts {
             near_misses: vec![UnservedNameSource {
                 owner: container("web", true),
-                why: UnservedNameReason::OtherBlock(config_ref("lan", None)),
+                why: other_block("lan", None),
             }],
             ..MissingNameFacts::default()
         },

@@ -8,7 +8,9 @@ use portolan_docker::{CONTAINER, ContainerMatchReason, ContainerNameMatch};
 use portolan_proto::{Name, Qname, Rtype};
 use portolan_server::{QueryTrace, QueryTraceRequest, QueryTraceResult, TracedLookupResult};
 use portolan_sites::LeftOutReason;
-use portolan_table::{RecordServingStatus, TableLayerId, TableRecordListing, TableStats};
+use portolan_table::{
+    HiddenRecordReason, RecordServingStatus, TableLayerId, TableRecordListing, TableStats,
+};
 
 use super::matches::NameSearchMatches;
 use super::rows::{RecordWithProvenance, attributed, name_blocking_wildcard};
@@ -16,7 +18,7 @@ use super::{
     CacheEntryFacts, ClientQueryOutcome, ConfigDirectiveRef, DecidingDirective, FormerNameSource,
     ForwardingFacts, LeftOutFacts, LocalNameFacts, LocalRecordPresence, MissingNameFacts,
     QueryFacts, RoutingFacts, UnservedNameReason, UnservedNameSource, UpstreamFacts, ZoneFacts,
-    kubernetes, left_out, split, zones,
+    inventory, kubernetes, left_out, precedence, split, zones,
 };
 use crate::active::ActiveConfigSnapshot;
 use crate::active::block::ActiveServerBlock;
@@ -123,10 +125,11 @@ impl CollectedQueryFacts {
                 .add_history_and_similar_names(listing, &mut facts.missing)
                 .await;
         }
-        facts.local.hold = rows
-            .iter()
-            .filter(|entry| entry.row.hidden.is_none() && facts.local.owners.contains(&entry.owner))
-            .find_map(|entry| Some((entry.row.held?, entry.owner.clone())));
+        collector.add_hold(&mut facts.local);
+        precedence::add_sites_without_tls(&rows, &mut facts.local);
+        if let (Some(block), Some(generated)) = (block, &mut facts.local.generated) {
+            precedence::add_other_name(view, block, &rows, generated).await;
+        }
         if let [owner] = &facts.local.owners[..] {
             let of_owner = rows.iter().find(|entry| entry.owner == *owner);
             facts.local.lan_address = source_matches
@@ -168,7 +171,10 @@ impl CollectedQueryFacts {
 impl QueryFactCollector<'_> {
     /// Derives the facts that follow from the trace and the table's rows.
     fn facts(&self) -> QueryFacts {
-        let local = self.local_facts();
+        let mut local = self.local_facts();
+        if local.known == LocalRecordPresence::Records {
+            self.add_shadowed(&mut local);
+        }
         let missing = MissingNameFacts {
             near_misses: match local.known {
                 LocalRecordPresence::Nothing => self.near_misses(),
@@ -240,10 +246,6 @@ impl QueryFactCollector<'_> {
             owners: match known {
                 LocalRecordPresence::Nothing => Vec::new(),
                 _ => self.owners(),
-            },
-            shadowed: match known {
-                LocalRecordPresence::Records => self.shadowed(),
-                _ => None,
             },
             wildcard: self.wildcard(),
             passed_on: trace.local.passed_on.map(|(_, reason)| reason),
@@ -350,7 +352,14 @@ impl QueryFactCollector<'_> {
         }
         let Some(first) = served.first() else {
             facts.local.hidden_by_zone = hidden
-                .find(|entry| entry.reason != Some(UnservedRecordReason::EarlierStage))
+                .find(|entry| {
+                    !matches!(
+                        entry.reason,
+                        Some(
+                            UnservedRecordReason::EarlierStage | UnservedRecordReason::OtherMember
+                        )
+                    )
+                })
                 .map(|entry| entry.owner.clone());
             return;
         };
@@ -361,8 +370,10 @@ impl QueryFactCollector<'_> {
                 facts.local.owners.push(entry.owner.clone());
             }
         }
-        let before = self.layout.plugin(first.row.layer).to_owned();
-        facts.local.shadowed = hidden.next().map(|entry| (entry.owner.clone(), before));
+        facts.local.shadowed = None;
+        if let Some(block) = self.block {
+            precedence::add_losers(self.layout, block, first, hidden, &mut facts.local);
+        }
         facts.local.wildcard =
             (first.name != self.trace.effective_name).then(|| display_name(&first.name));
     }
@@ -454,25 +465,36 @@ impl QueryFactCollector<'_> {
         owners
     }
 
-    /// Returns the source of a different record for the name that the answer overrides, and the
-    /// directive that takes precedence over it.
-    fn shadowed(&self) -> Option<(RecordProvenance, String)> {
+    /// Adds the sources of different records for the name, which the answer overrides.
+    fn add_shadowed(&self, local: &mut LocalNameFacts) {
+        let (Some(block), Some(winner)) = (self.block, self.served().next()) else {
+            return;
+        };
         let answered: Vec<_> = self.served().map(|entry| &entry.row.rdata).collect();
-        let decider = self.trace.local.decider?;
-        let block = self.block?;
-        let is_shadowed = |entry: &&RecordWithProvenance| {
+        let losers = self.rows.iter().filter(|entry| {
             let RecordServingStatus { layer, rdata, .. } = &entry.row;
-            *layer != decider
+            *layer != winner.row.layer
                 && entry.row.held.is_none()
+                && entry.row.hidden != Some(HiddenRecordReason::WithoutTls)
                 && block.has_layer(*layer)
                 && self.matches_qtype(&entry.row)
                 && !answered.contains(&rdata)
-        };
-        let covered = self.rows.iter().find(is_shadowed)?;
-        Some((
-            covered.owner.clone(),
-            self.layout.plugin(decider).to_owned(),
-        ))
+        });
+        precedence::add_losers(self.layout, block, winner, losers, local);
+    }
+
+    /// Adds the reason why records in the answer are held, if they are.
+    fn add_hold(&self, local: &mut LocalNameFacts) {
+        let held = self
+            .rows
+            .iter()
+            .filter(|entry| entry.row.hidden.is_none() && local.owners.contains(&entry.owner))
+            .find_map(|entry| Some((entry.row.held?, entry)));
+        if let Some((reason, entry)) = held {
+            let source = entry.row.source.local();
+            local.hold = Some((reason, entry.owner.clone()));
+            local.held_group = source.map(|source| (self.view.redact)(&source.group));
+        }
     }
 
     /// Returns the wildcard that answers for the name, if any.
@@ -516,6 +538,7 @@ impl QueryFactCollector<'_> {
             }
         }
         near_misses.extend(self.left_out_site());
+        near_misses.extend(inventory::near_misses(self.layout, self.trace, self.host));
         near_misses.sort_by_cached_key(|it| (!it.why.is_in_read_label(), it.why.clone()));
         near_misses
     }
@@ -572,7 +595,10 @@ impl QueryFactCollector<'_> {
                 .rows
                 .iter()
                 .any(|entry| other.has_layer(entry.row.layer) && entry.name == *asked);
-        (!is_exempt).then_some(UnservedNameReason::OtherBlock(config_ref))
+        (!is_exempt).then_some(UnservedNameReason::OtherBlock {
+            block: config_ref,
+            directive: self.layout.plugin(layer),
+        })
     }
 
     /// Describes a container or service that matches the queried name as a record source for the
@@ -646,18 +672,22 @@ impl QueryFactCollector<'_> {
             ContainerMatchReason::SiteNotRead => UnservedNameReason::LeftOut {
                 cause: AnswerCause::WrongLabel,
                 why: "the labels of Caddy are not read".to_owned(),
-                remedy: "Add caddy to the variable NAMES_OF. If that is not set, you can instead add \
-                         \"names_of caddy\" to docker-cluster.",
+                remedy:
+                    "Add caddy to the variable NAMES_OF. If that is not set, you can instead add \
+                         \"names_of caddy\" to docker-cluster."
+                        .into(),
             },
             ContainerMatchReason::Pending => UnservedNameReason::LeftOut {
                 cause: AnswerCause::NoAddress,
                 why: "the engine has not reported its health or its address".to_owned(),
-                remedy: "Check that `docker inspect` works for it, also through a socket proxy.",
+                remedy: "Check that `docker inspect` works for it, also through a socket proxy."
+                    .into(),
             },
             ContainerMatchReason::AwaitsImage => UnservedNameReason::LeftOut {
                 cause: AnswerCause::NotAllowed,
                 why: "the engine has not described its image yet".to_owned(),
-                remedy: "Check that `docker inspect` works for the container and for its image.",
+                remedy: "Check that `docker inspect` works for the container and for its image."
+                    .into(),
             },
             ContainerMatchReason::NotSelected(labels) => UnservedNameReason::NotSelected {
                 written: docker()?,
@@ -666,7 +696,7 @@ impl QueryFactCollector<'_> {
             ContainerMatchReason::NotAllowed { why, remedy } => UnservedNameReason::LeftOut {
                 cause: AnswerCause::NotAllowed,
                 why: why.clone(),
-                remedy,
+                remedy: (*remedy).into(),
             },
             ContainerMatchReason::BadName(text) => {
                 UnservedNameReason::BadName { text: text.clone() }
@@ -675,8 +705,10 @@ impl QueryFactCollector<'_> {
                 UnservedNameReason::LeftOut {
                     cause: AnswerCause::WrongLabel,
                     why: "its VIRTUAL_HOST is a label".to_owned(),
-                    remedy: "Make VIRTUAL_HOST an environment variable, which names_of nginx-proxy \
-                         reads.",
+                    remedy:
+                        "Make VIRTUAL_HOST an environment variable, which names_of nginx-proxy \
+                         reads."
+                            .into(),
                 }
             }
             ContainerMatchReason::WrongLabel(label, right)
@@ -727,6 +759,10 @@ impl QueryFactCollector<'_> {
                     .map(elapsed_since),
                 _ => None,
             };
+            if has_siblings {
+                facts.away_source =
+                    inventory::away_group(self.layout, self.trace, self.view.redact);
+            }
         }
     }
 }

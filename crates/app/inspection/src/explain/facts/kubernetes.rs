@@ -44,7 +44,7 @@ pub(super) fn add_facts(
         }
         for (source, omission) in handle.omissions_for(name) {
             let cause = cause_of(omission.reason);
-            let remedy = omission.remedy;
+            let remedy = omission.remedy.into();
             let (list, why) = match omission.reason {
                 SkippedNameReason::OnlyPublished
                     if facts.local.known != LocalRecordPresence::Nothing =>
