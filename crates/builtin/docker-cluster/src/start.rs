@@ -9,7 +9,7 @@ use portolan_docker::{
     RecreatedContainers,
 };
 use portolan_host_network::{HostAddressConsumer, HostAddressReporter};
-use portolan_source::{SourceContext, StartedSource};
+use portolan_source::{RowSender, SourceContext, StartedSource};
 use portolan_table::TableLayerId;
 use tokio::sync::watch;
 
@@ -101,9 +101,9 @@ impl EngineStarter<'_> {
         let host = self.context.host();
         let addresses = consumer.follow_with(&settings.host, report, &host);
         if let Some(names) = host_names {
-            let table = self.context.batches();
+            let sender = RowSender::new(self.context.batches());
             names
-                .serve(addresses.clone(), self.layers(), table, &host)
+                .serve(addresses.clone(), self.layers(), sender, &host)
                 .await;
         }
         FollowedHost {

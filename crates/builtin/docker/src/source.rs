@@ -18,6 +18,7 @@ use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use portolan_proto::Name;
 use portolan_runtime::Tasks;
+use portolan_source::RowSender;
 use portolan_table::{LoadState, RecordChangeBatch};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::timeout;
@@ -72,14 +73,15 @@ impl DockerHandle {
         metrics: DockerMetrics,
         tasks: &Tasks,
     ) -> Self {
-        let (state, ready) = watch::channel(LoadState::Starting);
+        let rows = RowSender::new(batches);
+        let ready = rows.state();
         let (is_connected, connected) = watch::channel(false);
         let (requests, received) = mpsc::channel(MAX_PENDING_REQUESTS);
         if let Some(previous) = &previous {
             config.recreated = previous.config.recreated.clone();
         }
         let config = Arc::new(config);
-        let sink = DockerRecordSink::new(&config, batches, metrics, state, is_connected);
+        let sink = DockerRecordSink::new(&config, metrics, is_connected);
         let registration = config.proxies.register_engine(Arc::new(EngineVariables {
             endpoint: config.endpoint.clone(),
             tasks: tasks.clone(),
@@ -88,8 +90,14 @@ impl DockerHandle {
             .as_ref()
             .map(|previous| &*previous.published_proxies);
         let proxies = ProxyPublisher::new(registration, &config, published);
-        let watcher =
-            EngineWatcher::new(Arc::clone(&config), sink, proxies, received, tasks.clone());
+        let watcher = EngineWatcher::new(
+            Arc::clone(&config),
+            rows,
+            sink,
+            proxies,
+            received,
+            tasks.clone(),
+        );
         let changes = watcher.changes.subscribe();
         tasks.spawn_to_end(watcher.run(previous));
         Self {

@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use portolan_proto::Name;
-use portolan_table::{DesiredRecord, RecordRow, RecordSource, SourceRecordsUpdate, TableLayerId};
+use portolan_table::{
+    DesiredRecord, LoadState, RecordRow, RecordSource, SourceRecordsUpdate, TableLayerId,
+};
 
 use super::{ContainerInventory, holders_of};
 use crate::config::DockerConfig;
@@ -24,6 +26,8 @@ pub(crate) struct ContainerInventoryActions {
     pub(crate) desired: Vec<(RecordSource, Vec<DesiredRecord>)>,
     /// The names that containers without rows ask for.
     pub(crate) expected: Vec<(TableLayerId, Name)>,
+    /// The progress to announce once queries see the changes, if it is news.
+    pub(crate) reached: LoadState,
     pub(crate) inspect: Vec<ContainerInspectRequest>,
     pub(crate) notices: Vec<NameChangeNotice>,
     /// Whether to fetch the container list as soon as possible.

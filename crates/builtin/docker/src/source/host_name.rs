@@ -4,10 +4,9 @@ use std::net::IpAddr;
 
 use portolan_host_network::HostAddressContext;
 use portolan_proto::{Name, Rdata};
-use portolan_table::{
-    RecordChangeBatch, RecordRow, RecordSource, SourceRecordsUpdate, TableLayerId,
-};
-use tokio::sync::{mpsc, watch};
+use portolan_source::RowSender;
+use portolan_table::{LoadState, RecordRow, RecordSource, SourceRecordsUpdate, TableLayerId};
+use tokio::sync::watch;
 
 use crate::directive::DockerSettings;
 use crate::naming::pattern::expand_host_name;
@@ -63,29 +62,29 @@ impl HostNames {
         self,
         mut host_ips: watch::Receiver<Vec<IpAddr>>,
         layers: [TableLayerId; 2],
-        batches: mpsc::Sender<RecordChangeBatch>,
+        mut sender: RowSender,
         context: &HostAddressContext,
     ) {
         if self.own.is_none() && !self.needs_address() {
             return;
         }
-        let first = self.batch(&host_ips.borrow_and_update(), layers);
+        let first = self.changes(&host_ips.borrow_and_update(), layers);
         // If the table builder has stopped, the process is exiting anyway.
-        drop(batches.send(first).await);
+        let _ = sender.send(first, LoadState::Complete).await;
         let follow = async move {
             while host_ips.changed().await.is_ok() {
-                let next = self.batch(&host_ips.borrow_and_update(), layers);
-                drop(batches.send(next).await);
+                let next = self.changes(&host_ips.borrow_and_update(), layers);
+                let _ = sender.send(next, LoadState::Complete).await;
             }
         };
         context.tasks.spawn(follow);
     }
 
-    fn batch(
+    fn changes(
         &self,
         addresses: &[IpAddr],
         [explicit, derived]: [TableLayerId; 2],
-    ) -> RecordChangeBatch {
+    ) -> Vec<SourceRecordsUpdate> {
         let update = |layer, rows| SourceRecordsUpdate {
             layer,
             source: RecordSource::config(),
@@ -102,10 +101,7 @@ impl HostNames {
             }
             changes.push(update(derived, rows));
         }
-        RecordChangeBatch {
-            changes,
-            ..RecordChangeBatch::default()
-        }
+        changes
     }
 
     fn explicit_rows(&self, addresses: &[IpAddr]) -> Vec<RecordRow> {

@@ -16,6 +16,7 @@ use std::time::Duration;
 
 use futures_util::{Stream, StreamExt as _};
 use portolan_runtime::clock::{now, sleep_until, unix_time};
+use portolan_table::LoadState;
 use tokio::time::timeout;
 
 use crate::engine::client::EngineClient;
@@ -118,7 +119,9 @@ impl EngineWatcher {
                     requests.lists.overdue = None;
                     self.report_failure(&EngineError::Timeout).await?;
                 }
-                changes = self.checks.changed() => self.send(changes, Vec::new()).await?,
+                changes = self.checks.changed() => {
+                    self.send(changes, Vec::new(), LoadState::Starting).await?;
+                }
                 host_ips = self.addresses.changed() => {
                     let actions = self.inventory.handle_host_ips(host_ips, now());
                     self.apply_actions(actions, requests).await?;
@@ -442,10 +445,7 @@ impl EngineWatcher {
         mut actions: ContainerInventoryActions,
         requests: &mut EngineRequests,
     ) -> Result<(), EngineDisconnectReason> {
-        let progress = self.inventory.load_state();
-        if self.sync.advance_to(progress) {
-            self.announce(progress, &mut actions).await?;
-        }
+        actions.reached = actions.reached.max(self.inventory.load_state());
         self.carry_out(&mut actions).await?;
 
         requests.inspections.add(actions.inspect);

@@ -1,12 +1,8 @@
-//! The outputs of a Docker source: changes to the record table, log lines and metrics.
+//! The outputs of a Docker source besides its rows: records for publishers, log lines and metrics.
 
 use portolan_metrics::gauge_value;
-use portolan_proto::Name;
-use portolan_table::{
-    DesiredRecord, DesiredRecordStore, LoadState, RecordChangeBatch, RecordSource,
-    SourceRecordsUpdate, TableLayerId,
-};
-use tokio::sync::{mpsc, oneshot, watch};
+use portolan_table::{DesiredRecord, DesiredRecordStore, RecordSource};
+use tokio::sync::watch;
 
 use crate::config::DockerConfig;
 use crate::escape::escape_for_log;
@@ -22,16 +18,13 @@ use crate::source::metrics::DockerMetrics;
 /// Maximum number of names in a log line.
 const MAX_LOGGED_NAMES: usize = 10;
 
-/// The destination of everything that one Docker engine's watcher produces: record table changes,
-/// records to publish externally, log lines and metrics.
+/// The destination of the records that one engine's watcher wants published, and of its log lines and metrics.
 #[derive(Debug)]
 pub(crate) struct DockerRecordSink {
     /// The engine's endpoint, for metrics and logs.
     endpoint: String,
-    changes: mpsc::Sender<RecordChangeBatch>,
     desired: Option<DesiredRecordStore>,
     metrics: DockerMetrics,
-    state: watch::Sender<LoadState>,
     /// Whether the engine is connected.
     connected: watch::Sender<bool>,
     host_users: watch::Sender<usize>,
@@ -53,26 +46,18 @@ struct EngineGaugeContribution {
     uses_host: bool,
 }
 
-/// The error that the record table's channel is closed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct RecordTableClosed;
-
 impl DockerRecordSink {
     pub(crate) fn new(
         config: &DockerConfig,
-        changes: mpsc::Sender<RecordChangeBatch>,
         metrics: DockerMetrics,
-        state: watch::Sender<LoadState>,
         connected: watch::Sender<bool>,
     ) -> Self {
         let endpoint = config.endpoint.to_string();
         let sink = Self {
             endpoint,
-            changes,
             desired: config.desired.clone(),
             host_users: config.host_users.clone(),
             metrics,
-            state,
             connected,
             share: EngineGaugeContribution::default(),
             faults: ContainerProblemReporter::default(),
@@ -90,78 +75,6 @@ impl DockerRecordSink {
                 all.set(&source, desired);
             }
         }
-    }
-
-    /// Sends changes and expected names to the record table. Cancel safe: sends all of them or none.
-    ///
-    /// # Errors
-    ///
-    /// Fails if the table's channel is closed.
-    pub(crate) async fn send(
-        &self,
-        changes: Vec<SourceRecordsUpdate>,
-        expected: Vec<(TableLayerId, Name)>,
-    ) -> Result<(), RecordTableClosed> {
-        if changes.is_empty() && expected.is_empty() {
-            return Ok(());
-        }
-        let batch = RecordChangeBatch {
-            changes,
-            expected,
-            published: None,
-        };
-        self.changes
-            .send(batch)
-            .await
-            .map_err(|_| RecordTableClosed)
-    }
-
-    /// Sends changes to the record table, and waits until they are visible to queries.
-    ///
-    /// # Errors
-    ///
-    /// Fails if the table's channel is closed.
-    pub(crate) async fn send_and_wait(
-        &self,
-        changes: Vec<SourceRecordsUpdate>,
-    ) -> Result<(), RecordTableClosed> {
-        if changes.is_empty() {
-            return Ok(());
-        }
-        let (published, is_visible) = oneshot::channel();
-        let batch = RecordChangeBatch {
-            changes,
-            published: Some(Box::new(move || published.send(()).unwrap_or_default())),
-            ..RecordChangeBatch::default()
-        };
-        self.changes
-            .send(batch)
-            .await
-            .map_err(|_| RecordTableClosed)?;
-        is_visible.await.map_err(|_| RecordTableClosed)
-    }
-
-    /// Sends changes, and announces `progress` once they and all earlier changes are visible.
-    ///
-    /// # Errors
-    ///
-    /// Fails if the table's channel is closed.
-    pub(crate) async fn announce(
-        &self,
-        progress: LoadState,
-        changes: Vec<SourceRecordsUpdate>,
-    ) -> Result<(), RecordTableClosed> {
-        let state = self.state.clone();
-        let published = Box::new(move || progress.announce(&state));
-        let batch = RecordChangeBatch {
-            changes,
-            published: Some(published),
-            ..RecordChangeBatch::default()
-        };
-        self.changes
-            .send(batch)
-            .await
-            .map_err(|_| RecordTableClosed)
     }
 
     /// Logs which containers' names are newly or no longer served. If `is_initial` is set, started
@@ -242,11 +155,6 @@ impl DockerRecordSink {
         self.share = share;
     }
 
-    /// Marks the first sync as failed if it is still in progress.
-    pub(crate) fn first_attempt_failed(&self) {
-        LoadState::Unlisted.announce(&self.state);
-    }
-
     /// Adds the difference between the new and the current contribution to the gauges.
     fn apply_contribution(&self, share: EngineGaugeContribution) {
         let endpoint = [self.endpoint.as_str()];
@@ -288,6 +196,8 @@ fn format_names(names: &PackedNames) -> String {
 
 #[cfg(test)]
 mod tests {
+    use portolan_proto::Name;
+
     use super::*;
 
     #[test]

@@ -17,6 +17,7 @@ use portolan_proto::Name;
 use portolan_runtime::Tasks;
 use portolan_runtime::clock::{now, sleep_until};
 use portolan_sites::DirectoryChanges;
+use portolan_source::{RowSender, TableClosed};
 use portolan_table::{LoadState, SourceRecordsUpdate, TableLayerId};
 use tokio::sync::{mpsc, oneshot, watch};
 
@@ -33,7 +34,7 @@ use crate::inventory::actions::ContainerInventoryActions;
 use crate::proxies::ProxyPublisher;
 use crate::snapshot::{EngineAddresses, EngineSnapshot, PortSelection};
 use crate::source::checks::ContainerHealthChecks;
-use crate::source::sink::{DockerRecordSink, RecordTableClosed};
+use crate::source::sink::DockerRecordSink;
 use crate::verdict::rows::RowsBySource;
 use crate::verdict::sites::ProxyNetworks;
 
@@ -47,6 +48,7 @@ pub(crate) struct EngineWatcher {
     /// The health checks of containers.
     pub(crate) checks: ContainerHealthChecks,
     pub(crate) inventory: ContainerInventory,
+    rows: RowSender,
     pub(crate) sink: DockerRecordSink,
     pub(crate) reporters: EngineReporters,
     pub(crate) requests: mpsc::Receiver<WatcherRequest>,
@@ -83,6 +85,7 @@ pub(crate) enum EngineDisconnectReason {
 impl EngineWatcher {
     pub(crate) fn new(
         config: Arc<DockerConfig>,
+        rows: RowSender,
         sink: DockerRecordSink,
         proxies: ProxyPublisher,
         requests: mpsc::Receiver<WatcherRequest>,
@@ -94,12 +97,13 @@ impl EngineWatcher {
             proxies,
             checks: ContainerHealthChecks::new(&config),
             inventory: ContainerInventory::new(Arc::clone(&config)),
+            rows,
             sink,
             reporters: EngineReporters::default(),
             requests,
             changes: watch::Sender::default(),
             tasks,
-            sync: SyncProgress::new(),
+            sync: SyncProgress::default(),
             availability: EngineAvailability::default(),
             reconnect: ReconnectSchedule::new(),
             config,
@@ -116,8 +120,11 @@ impl EngineWatcher {
 
         // A reload switches to this watcher after its first attempt, so the rows must be there by then.
         let inherited = previous.map(|previous| self.inventory.inherit(&previous, now()));
-        let changes = self.take_changes(&mut inherited.unwrap_or_default());
-        if self.sink.send_and_wait(changes).await.is_err() {
+        if self
+            .serve_earlier(inherited.unwrap_or_default())
+            .await
+            .is_err()
+        {
             return;
         }
         if self.drive(config.wait_until_may_connect()).await.is_err() {
@@ -196,15 +203,11 @@ impl EngineWatcher {
         self.reporters
             .outage
             .failed(error, &self.config.endpoint, has_records, now());
-        self.sink.first_attempt_failed();
-        Ok(())
+        self.send(Vec::new(), Vec::new(), LoadState::Unlisted).await
     }
 
     /// Replies to a request, whose sender may have stopped waiting.
-    pub(crate) async fn answer(
-        &mut self,
-        request: WatcherRequest,
-    ) -> Result<(), RecordTableClosed> {
+    pub(crate) async fn answer(&mut self, request: WatcherRequest) -> Result<(), TableClosed> {
         match request {
             WatcherRequest::Snapshot(selection, reply) => {
                 let snapshot = match selection {
@@ -219,9 +222,8 @@ impl EngineWatcher {
             }
             WatcherRequest::Addresses(reply) => drop(reply.send(self.inventory.addresses())),
             WatcherRequest::Restore(stored, done) => {
-                let mut actions = self.inventory.restore(stored, now());
-                let changes = self.take_changes(&mut actions);
-                self.sink.send_and_wait(changes).await?;
+                let actions = self.inventory.restore(stored, now());
+                self.serve_earlier(actions).await?;
                 let _ = done.send(());
             }
             WatcherRequest::RecallProxies(networks) => self.inventory.recall_proxies(&networks),
@@ -277,7 +279,9 @@ impl EngineWatcher {
                     let mut actions = self.inventory.handle_timeout(now());
                     self.carry_out(&mut actions).await?;
                 }
-                changes = self.checks.changed() => self.send(changes, Vec::new()).await?,
+                changes = self.checks.changed() => {
+                    self.send(changes, Vec::new(), LoadState::Starting).await?;
+                }
                 host_ips = self.addresses.changed() => {
                     let mut actions = self.inventory.handle_host_ips(host_ips, now());
                     self.carry_out(&mut actions).await?;
@@ -299,8 +303,8 @@ impl EngineWatcher {
         actions: &mut ContainerInventoryActions,
     ) -> Result<(), EngineDisconnectReason> {
         let changes = self.take_changes(actions);
-        self.send(changes, std::mem::take(&mut actions.expected))
-            .await?;
+        let expected = std::mem::take(&mut actions.expected);
+        self.send(changes, expected, actions.reached).await?;
         if actions.has_changed {
             self.changes.send_replace(());
         }
@@ -317,31 +321,28 @@ impl EngineWatcher {
         Ok(())
     }
 
-    /// Sends the desired records and the table changes, and announces `progress` once queries see them.
-    pub(crate) async fn announce(
+    /// Sends `changes` to the record table, and raises the progress to `reached` once queries see them.
+    /// They must already reflect the results of health checks.
+    pub(crate) async fn send(
         &mut self,
-        progress: LoadState,
-        actions: &mut ContainerInventoryActions,
+        changes: Vec<SourceRecordsUpdate>,
+        expected: Vec<(TableLayerId, Name)>,
+        reached: LoadState,
     ) -> Result<(), EngineDisconnectReason> {
-        let changes = self.take_changes(actions);
         tokio::select! {
             biased;
             () = self.tasks.cancelled() => Err(EngineDisconnectReason::Stopped),
-            sent = self.sink.announce(progress, changes) => Ok(sent?),
+            sent = self.rows.send_expecting(changes, expected, reached) => Ok(sent?),
         }
     }
 
-    /// Sends `changes` to the record table. They must already reflect the results of health checks.
-    pub(crate) async fn send(
-        &self,
-        changes: Vec<SourceRecordsUpdate>,
-        expected: Vec<(TableLayerId, Name)>,
-    ) -> Result<(), EngineDisconnectReason> {
-        tokio::select! {
-            biased;
-            () = self.tasks.cancelled() => Err(EngineDisconnectReason::Stopped),
-            sent = self.sink.send(changes, expected) => Ok(sent?),
-        }
+    /// Sends the rows from before a reload or a restart, and waits until queries see them.
+    async fn serve_earlier(
+        &mut self,
+        mut actions: ContainerInventoryActions,
+    ) -> Result<(), TableClosed> {
+        let changes = self.take_changes(&mut actions);
+        self.rows.send_and_wait(changes, actions.reached).await
     }
 
     /// Passes the desired records to the publishers, and returns the changes with the results of health checks.
@@ -356,8 +357,8 @@ impl EngineWatcher {
     }
 }
 
-impl From<RecordTableClosed> for EngineDisconnectReason {
-    fn from(_: RecordTableClosed) -> Self {
+impl From<TableClosed> for EngineDisconnectReason {
+    fn from(_: TableClosed) -> Self {
         Self::Stopped
     }
 }

@@ -1,6 +1,7 @@
 //! Handles the result of a request for the list of Swarm services.
 
 use portolan_runtime::clock::now;
+use portolan_table::LoadState;
 
 use crate::engine::error::EngineError;
 use crate::engine::requests::service_lists::{
@@ -37,7 +38,7 @@ impl EngineWatcher {
         } else {
             self.sink.count_error();
             // The source stays incomplete without the services, or publishers would remove their records.
-            self.sink.first_attempt_failed();
+            actions.reached = LoadState::Unlisted;
         }
         let is_new = lists.handle_outcome(outcome, !actions.changes.is_empty(), now());
         self.report_service_list(error.as_ref(), is_new);
