@@ -9,14 +9,12 @@
 //! - [`delegate`] receives memberlist's callbacks. It never waits, because memberlist cancels a
 //!   waiting delegate midway and the event is lost.
 //! - [`delivery`] sends to one member, in [`fragments`] if a firewall blocks TCP.
-//! - [`metadata`] tells which members run a release that is too old.
 //! - [`probe`] finds out whether the host of a dead member is up.
 //! - [`queue`] holds the messages to gossip.
 //! - [`renewal`] forgets dead members, which memberlist cannot do safely.
 //!
 //! Messages carry no sender; a message that needs one must include it.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -47,7 +45,6 @@ mod delivery;
 mod fragments;
 mod gate;
 mod guard;
-mod metadata;
 mod options;
 mod probe;
 mod queue;
@@ -100,23 +97,12 @@ pub(crate) struct GossipConfig {
 pub(crate) enum GossipEvent {
     /// A member has joined. Also sent for this member at start.
     Joined(MemberId, SocketAddr),
-    /// A member whose release is too old has joined. It takes part only in failure detection.
-    Outdated(MemberId, SocketAddr),
     /// A member has left or failed.
     Left(MemberId),
     /// A message that arrived by gossip, datagram or connection.
     Message(Bytes),
     /// A peer's state from a full state exchange (push/pull).
     Exchange(Bytes),
-}
-
-/// The members that memberlist takes to be alive, with their addresses.
-#[derive(Debug, Default)]
-pub(crate) struct LiveMembers {
-    /// The members that share their records, including this one.
-    pub(crate) accepted: Vec<(MemberId, SocketAddr)>,
-    /// The members whose release is too old.
-    pub(crate) outdated: BTreeMap<MemberId, SocketAddr>,
 }
 
 /// Counters of everything that the gossip layer has dropped or rejected since the start.
@@ -184,8 +170,6 @@ pub(crate) enum PeerMismatch {
     NotAdmitted,
     /// The peer runs Joyride, whose cluster has another protocol.
     Joyride,
-    /// The release of this member is too old.
-    Outdated(MemberId),
 }
 
 /// An error from sending a message to a member.
@@ -211,7 +195,7 @@ impl GossipEvent {
     fn octets(&self) -> usize {
         match self {
             Self::Message(octets) | Self::Exchange(octets) => octets.len(),
-            Self::Joined(..) | Self::Outdated(..) | Self::Left(_) => 0,
+            Self::Joined(..) | Self::Left(_) => 0,
         }
     }
 }
@@ -232,12 +216,11 @@ impl GossipNode {
         events: mpsc::Sender<GossipEvent>,
         exchange: Arc<ArcSwap<Bytes>>,
     ) -> Result<Self, GossipStartError> {
-        Self::start_with(options::timing(), metadata::OWN, config, events, exchange).await
+        Self::start_with(options::timing(), config, events, exchange).await
     }
 
     async fn start_with(
         timing: Options,
-        metadata: &'static [u8],
         config: GossipConfig,
         events: mpsc::Sender<GossipEvent>,
         exchange: Arc<ArcSwap<Bytes>>,
@@ -263,7 +246,6 @@ impl GossipNode {
         let counts = Arc::default();
         let delegate = GossipDelegate::new(
             config.id,
-            metadata,
             events,
             exchange,
             Arc::clone(&queue),
@@ -340,29 +322,13 @@ impl GossipNode {
         }
     }
 
-    /// Returns the live members, including this one and the outdated ones.
+    /// Returns the live members, including this one.
     pub(crate) async fn online(&self) -> Vec<(MemberId, SocketAddr)> {
-        let LiveMembers {
-            mut accepted,
-            outdated,
-        } = self.live_members().await;
-        accepted.extend(outdated);
-        accepted
-    }
-
-    pub(crate) async fn live_members(&self) -> LiveMembers {
-        let mut members = LiveMembers::default();
-        for node in self.list().online_members().await {
-            let Some(id) = MemberId::parse(node.id()) else {
-                continue;
-            };
-            if metadata::is_outdated(node.meta()) {
-                members.outdated.insert(id, *node.address());
-            } else {
-                members.accepted.push((id, *node.address()));
-            }
-        }
-        members
+        let nodes = self.list().online_members().await;
+        nodes
+            .iter()
+            .filter_map(|node| Some((MemberId::parse(node.id())?, *node.address())))
+            .collect()
     }
 
     /// Replaces the keys without interrupting traffic. The first encrypts, and any of them

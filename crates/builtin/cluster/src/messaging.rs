@@ -107,9 +107,6 @@ impl MemberMessaging {
         let Some(from) = MemberId::parse(&message.header.from) else {
             return;
         };
-        if roster.refused.contains(&from) {
-            return;
-        }
         match (message.header.content, &self.exchange) {
             (DirectMessageContent::Checksums(checksums), Some(exchange)) => {
                 exchange.on_checksums(&from, *checksums);

@@ -577,12 +577,6 @@ fn mismatch_cause(ip: IpAddr, mismatch: &PeerMismatch) -> String {
                 "The server at {ip} runs Joyride, which cannot be in one cluster with Portolan."
             )
         }
-        PeerMismatch::Outdated(id) => {
-            let name = id.name();
-            format!(
-                "The member {name} at {ip} runs a build of Portolan that is too old for this cluster."
-            )
-        }
     }
 }
 
@@ -604,12 +598,6 @@ fn mismatch_remedy(mismatch: &PeerMismatch) -> String {
         PeerMismatch::Joyride => {
             "Replace Joyride on that host too. If it is meant to stay, give your Portolan servers a \
              cluster_port and a discovery_port of their own."
-        }
-        PeerMismatch::Outdated(id) => {
-            return format!(
-                "Upgrade Portolan on {} to the version of this server.",
-                id.name()
-            );
         }
     };
     remedy.to_owned()

@@ -3,8 +3,6 @@
 //! It finishes each input before it takes the next. Slow work, such as a connection to another
 //! member, runs in separate tasks that are limited in number and duration.
 
-use std::collections::BTreeMap;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -68,8 +66,6 @@ pub(crate) struct ClusterTask {
     admission: Arc<HostAdmission>,
     /// The earliest time at which other members are asked about strangers again.
     next_inquiry: Instant,
-    /// The live members whose release is too old. Nothing is shared with them.
-    outdated: BTreeMap<MemberId, SocketAddr>,
     /// Carries rules, pauses and requests between members.
     messaging: MemberMessaging,
     fragments: gossip::FragmentAssembler,
@@ -173,7 +169,6 @@ impl ClusterTask {
             gossip,
             admission,
             next_inquiry: now,
-            outdated: BTreeMap::new(),
             fragments: gossip::FragmentAssembler::default(),
             events,
             exchange,
@@ -297,13 +292,7 @@ impl ClusterTask {
                 let actions = self.replication.member_joined(id, address, now());
                 self.perform(actions).await;
             }
-            gossip::GossipEvent::Outdated(id, address) => {
-                self.replication.member_refused(&id, now());
-                self.outdated.insert(id, address);
-                self.is_dirty = true;
-            }
             gossip::GossipEvent::Left(id) => {
-                self.outdated.remove(&id);
                 let actions = self.replication.member_left(id, now());
                 self.perform(actions).await;
             }
@@ -386,13 +375,8 @@ impl ClusterTask {
 
     /// Reconciles with the full member list and runs the other once-per-second work.
     async fn on_roster(&mut self) {
-        let members = self.gossip.live_members().await;
-        self.outdated = members.outdated;
-        // A refusal expires, and the event of the join may have been lost.
-        for id in self.outdated.keys() {
-            self.replication.member_refused(id, now());
-        }
-        let actions = self.replication.reconcile_roster(&members.accepted, now());
+        let online = self.gossip.online().await;
+        let actions = self.replication.reconcile_roster(&online, now());
         self.perform(actions).await;
         self.notice_reporter.count_drops(self.gossip.drop_counts());
         self.report_records();

@@ -23,8 +23,11 @@ use tokio::sync::mpsc;
 
 use super::gate::{GossipAdmissionGate, MAX_MESSAGE};
 use super::queue::BroadcastQueue;
-use super::{DropCounts, GossipEvent, metadata};
+use super::{DropCounts, GossipEvent};
 use crate::admission::AdmissionDecision;
+
+/// Our metadata. A member of release 0.3.0 refuses one that lacks these octets.
+const METADATA: &[u8] = &[1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12];
 
 /// The state that memberlist keeps for a member.
 pub(super) type MemberlistNode = Arc<NodeState<Arc<str>, SocketAddr>>;
@@ -33,7 +36,6 @@ pub(super) type MemberlistNode = Arc<NodeState<Arc<str>, SocketAddr>>;
 #[derive(Debug)]
 pub(super) struct GossipDelegate {
     me: MemberId,
-    metadata: &'static [u8],
     events: mpsc::Sender<GossipEvent>,
     /// The encoded state that this member sends in memberlist's push/pull exchange.
     exchange: Arc<ArcSwap<Bytes>>,
@@ -98,7 +100,6 @@ pub(super) async fn trusting_reply<T>(join: impl Future<Output = T>) -> T {
 impl GossipDelegate {
     pub(super) fn new(
         me: MemberId,
-        metadata: &'static [u8],
         events: mpsc::Sender<GossipEvent>,
         exchange: Arc<ArcSwap<Bytes>>,
         queue: Arc<BroadcastQueue>,
@@ -107,7 +108,6 @@ impl GossipDelegate {
     ) -> Self {
         Self {
             me,
-            metadata,
             events,
             exchange,
             queue,
@@ -122,7 +122,6 @@ impl GossipDelegate {
     pub(super) fn successor(&self) -> Self {
         Self {
             me: self.me.clone(),
-            metadata: self.metadata,
             events: self.events.clone(),
             exchange: Arc::clone(&self.exchange),
             queue: Arc::clone(&self.queue),
@@ -237,12 +236,7 @@ impl EventDelegate for GossipDelegate {
             present.insert(id.clone(), *node.address());
             present.len()
         };
-        let event = if metadata::is_outdated(node.meta()) {
-            GossipEvent::Outdated(id, *node.address())
-        } else {
-            GossipEvent::Joined(id, *node.address())
-        };
-        self.report_change(event, members);
+        self.report_change(GossipEvent::Joined(id, *node.address()), members);
     }
 
     async fn notify_leave(&self, node: MemberlistNode) {
@@ -293,7 +287,7 @@ impl PingDelegate for GossipDelegate {
 
 impl NodeDelegate for GossipDelegate {
     async fn node_meta(&self, _limit: usize) -> Meta {
-        Meta::try_from(self.metadata).unwrap_or_default()
+        Meta::try_from(METADATA).unwrap_or_default()
     }
 
     async fn notify_message(&self, message: Cow<'_, [u8]>) {
@@ -448,12 +442,18 @@ mod tests {
         assert!(events.try_recv().is_ok());
     }
 
+    #[tokio::test]
+    async fn the_metadata_has_the_octets_that_release_0_3_requires() {
+        let (delegate, _events) = delegate(&[], 1);
+        let expected: Vec<u8> = (1..=12).collect();
+        assert_eq!(delegate.node_meta(512).await.as_bytes(), expected);
+    }
+
     fn delegate(networks: &[&str], room: usize) -> (GossipDelegate, mpsc::Receiver<GossipEvent>) {
         let (events, receiver) = mpsc::channel(room);
         let admission = crate::testing::admission(networks);
         let delegate = GossipDelegate::new(
             MemberId::new("me", 1),
-            metadata::OWN,
             events,
             Arc::default(),
             Arc::default(),

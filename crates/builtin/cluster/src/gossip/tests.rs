@@ -10,7 +10,6 @@ use super::*;
 use crate::testing::{SteppedClock, admission};
 
 mod dead_members;
-mod outdated;
 mod stalls;
 mod strangers;
 
@@ -545,7 +544,7 @@ impl TestNode {
         let (sender, events) = mpsc::channel(10_000);
         let id = config.id.clone();
         let exchange = Arc::new(ArcSwap::from_pointee(Bytes::from(id.as_str().to_owned())));
-        let gossip = GossipNode::start_with(timing, metadata::OWN, config, sender, exchange)
+        let gossip = GossipNode::start_with(timing, config, sender, exchange)
             .await
             .unwrap();
         Self { id, gossip, events }

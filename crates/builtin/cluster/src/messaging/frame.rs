@@ -47,26 +47,10 @@ pub(super) struct ChecksumAnnouncement {
     pub(super) checksums: SettingsChecksums,
     /// Whether this replies to an announcement, in which case it gets no announcement in return.
     pub(super) is_reply: bool,
-    /// Always [`SETTINGS_LEVEL`] when it is sent.
-    #[serde(skip_deserializing)]
-    level: u8,
 }
-
-/// The level without which a member of release 0.2.0 reports that this one lacks settings.
-const SETTINGS_LEVEL: u8 = 2;
 
 /// The maximum size of a header in bytes.
 const MAX_HEADER_BYTES: usize = 8 << 10;
-
-impl ChecksumAnnouncement {
-    pub(super) fn new(checksums: SettingsChecksums, is_reply: bool) -> Self {
-        Self {
-            checksums,
-            is_reply,
-            level: SETTINGS_LEVEL,
-        }
-    }
-}
 
 impl DirectMessage {
     /// Encodes the message for the cluster's transport.
@@ -113,12 +97,15 @@ mod tests {
     fn checksums_settings_and_replies_keep_their_encoding() {
         let zeros = [0; 32];
         let checksums = serde_json::from_value(json!(zeros)).unwrap();
-        let announcement = ChecksumAnnouncement::new(checksums, true);
+        let announcement = ChecksumAnnouncement {
+            checksums,
+            is_reply: true,
+        };
         let reply = |failure| DirectMessageContent::Reply { number: 7, failure };
         for (content, expected) in [
             (
                 DirectMessageContent::Checksums(Box::new(announcement)),
-                json!({"checksums": {"checksums": zeros, "is_reply": true, "level": 2}}),
+                json!({"checksums": {"checksums": zeros, "is_reply": true}}),
             ),
             (DirectMessageContent::Settings, json!("settings")),
             (
@@ -154,7 +141,10 @@ mod tests {
     fn checksums_fit_into_a_datagram() {
         let id = MemberId::new(&"n".repeat(MAX_NAME), 0).to_string();
         let checksums = serde_json::from_value(json!(vec![u64::MAX; 32])).unwrap();
-        let announcement = ChecksumAnnouncement::new(checksums, false);
+        let announcement = ChecksumAnnouncement {
+            checksums,
+            is_reply: false,
+        };
         let header = DirectMessageHeader {
             from: id.clone(),
             to: id,

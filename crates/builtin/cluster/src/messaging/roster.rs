@@ -22,8 +22,6 @@ pub(crate) struct MemberRoster {
     pub(crate) live: BTreeMap<MemberId, SocketAddr>,
     /// The members that have failed or left, and have not returned.
     pub(crate) absent: Vec<MemberId>,
-    /// The members whose release is too old, and whose messages are ignored.
-    pub(crate) refused: Vec<MemberId>,
 }
 
 impl MemberRoster {
@@ -35,17 +33,12 @@ impl MemberRoster {
             has_secret,
             live: BTreeMap::new(),
             absent: Vec::new(),
-            refused: Vec::new(),
         }
     }
 
     /// Returns the address of a member, or the reason why it may not be sent a direct message.
     pub(super) fn address_of(&self, id: &MemberId) -> Result<SocketAddr, MemberFailureReason> {
         match self.live.get(id) {
-            None if self.refused.iter().any(|other| other.name() == id.name()) => {
-                let reason = "it is too old, and must be upgraded";
-                Err(MemberFailureReason::Failed(reason.to_owned()))
-            }
             None => Err(MemberFailureReason::Unreachable),
             Some(_) if !self.has_secret => Err(MemberFailureReason::NoSecret),
             Some(address) => Ok(*address),

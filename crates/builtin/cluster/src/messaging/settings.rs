@@ -218,7 +218,10 @@ impl SettingsSender {
     }
 
     async fn announce(&self, checksums: SettingsChecksums, is_reply: bool) {
-        let announcement = ChecksumAnnouncement::new(checksums, is_reply);
+        let announcement = ChecksumAnnouncement {
+            checksums,
+            is_reply,
+        };
         let content = DirectMessageContent::Checksums(Box::new(announcement));
         self.send(content, Bytes::new()).await;
     }

@@ -257,24 +257,13 @@ async fn without_a_secret_nothing_is_sent_or_accepted() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_refused_member_changes_no_setting_and_an_absent_one_is_named() {
+async fn an_absent_member_is_reported_as_unreachable() {
     let _clock = SteppedClock::start();
-    let [a, b] = pair(true).await;
-    let old = TestMember::start("old", true).await;
+    let [a, _b] = pair(true).await;
     let mut roster = a.roster(&[]);
-    roster.refused.push(old.id.clone());
     roster.absent.push(MemberId::new("powered-off", 1));
     a.messaging.lock().update(roster);
 
-    for (from, key) in [(&old, "first"), (&b, "second")] {
-        let record = json!({"key": key, "version": 1, "member": "x", "author": "", "value": ""});
-        a.inject(from, &a.id, &json!("settings"), &record.to_string());
-    }
-    let settings = &a.services.settings;
-    let mut snapshots = settings.subscribe();
-    let arrival = snapshots.wait_for(|snapshot| snapshot.has_version("second", 1));
-    drop(timeout(TEST_TIMEOUT, arrival).await.unwrap().unwrap());
-    assert_eq!(settings.snapshot().active(now()).count(), 1);
     let failures = a.failures("any", b"", TEST_TIMEOUT).await;
     assert_eq!(failures, [MemberFailureReason::Unreachable]);
 }

@@ -170,10 +170,6 @@ impl ClusterTask {
         let mut others = self.replication.peer_publish_state(now);
         self.perform(actions).await;
 
-        // A refused member may still publish its names, which must stay.
-        if let Some(refused) = self.outdated.keys().next() {
-            others.incomplete_reason = Some(format!("the member {} is too old", refused.name()));
-        }
         if self.is_waiting_for_seed() {
             others.incomplete_reason.get_or_insert_with(|| {
                 "a seed has not been reached yet (for up to an hour)".to_owned()

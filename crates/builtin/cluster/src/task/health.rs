@@ -305,9 +305,6 @@ impl ClusterTask {
         for ip in self.health.joyrides.current(now()) {
             all.insert(ip, PeerMismatch::Joyride);
         }
-        for (id, address) in &self.outdated {
-            all.insert(address.ip(), PeerMismatch::Outdated(id.clone()));
-        }
         all
     }
 

@@ -18,13 +18,11 @@ impl ClusterTask {
                 roster.live.insert(view.id.clone(), address);
             }
         }
-        roster.refused = self.outdated.keys().cloned().collect();
         roster.absent = self.absent_members(&roster);
         self.messaging.update(roster);
     }
 
-    /// Returns the recent hosts that are not live in `roster`, and then the other members that are refused and
-    /// the other seeds that cannot be joined.
+    /// Returns the recent hosts that are not live in `roster`, and then the other seeds that cannot be joined.
     fn absent_members(&self, roster: &MemberRoster) -> Vec<MemberId> {
         let recent = self.hosts.known.absent().filter(|host| host.is_recent());
         let offline = recent
@@ -34,11 +32,6 @@ impl ClusterTask {
             .values()
             .map(|host| host.id.clone())
             .collect();
-        for id in &roster.refused {
-            if !absent.iter().any(|known| known.name() == id.name()) {
-                absent.push(id.clone());
-            }
-        }
 
         // A seed that cannot be joined is a member too, whose name is not known yet.
         for lookup in self.search.seeds.lookups() {

@@ -46,13 +46,6 @@ impl ReplicationState {
         actions
     }
 
-    /// Notes that a process is not accepted as a member, so that nothing waits for it when others
-    /// mention it.
-    pub fn member_refused(&mut self, id: &MemberId, now: Instant) {
-        self.past.tombstones.insert(id, now);
-        self.pending_joins.stop_waiting_for(id);
-    }
-
     /// Handles a leave or failure event from the membership layer.
     pub fn member_left(&mut self, id: MemberId, now: Instant) -> ReplicationActions {
         let mut actions = self.begin(now);

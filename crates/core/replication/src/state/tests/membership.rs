@@ -417,29 +417,3 @@ fn a_member_that_joins_just_after_a_clean_stop_does_not_take_it_for_a_failure() 
     let is_bye = |(_, message): &(_, ClusterMessage)| matches!(message, ClusterMessage::Bye(_));
     assert!(!messages.iter().any(is_bye));
 }
-
-#[test]
-fn a_refused_member_is_not_awaited_answered_or_served() {
-    let mut fixture = ReplicationFixture::new();
-    let a = fixture.with_a();
-    let old = id("old", 1);
-    fixture.receive(&digest(&a, &old, 1, 1));
-    assert!(!fixture.replication.is_settled());
-
-    fixture.replication.member_refused(&old, fixture.now);
-    let pull = ClusterMessage::Pull(RecordSetRequest {
-        from: old.clone(),
-        owner: id("me", 1),
-        have: RecordSetVersion::default(),
-    });
-    for message in [
-        digest(&a, &old, 1, 2),
-        digest(&old, &old, 1, 3),
-        snapshot(&old, 1, 1, &[8]),
-        pull,
-    ] {
-        assert_eq!(fixture.receive(&message).sends, []);
-        assert!(fixture.replication.is_settled());
-    }
-    assert_eq!(fixture.served(), ["a/7"]);
-}
