@@ -47,7 +47,7 @@ mod reserved_ports;
 mod restart;
 mod router;
 mod second_address;
-mod server;
+pub(crate) mod server;
 mod services;
 mod slow_images;
 mod ssh;

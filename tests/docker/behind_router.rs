@@ -18,7 +18,7 @@ use tempfile::TempDir;
 
 use super::engine::IMAGE;
 use super::machine::SimulatedLan;
-use super::server::addresses;
+use super::server::{addresses, stored_items};
 use crate::cli::fixture::run_with_input;
 use crate::dns::upstream::ScriptedUpstream;
 use crate::support::portolan;
@@ -208,14 +208,15 @@ impl House {
 
     /// Kills everything once the names are stored, and starts the router again.
     fn cut_power(&mut self) -> anyhow::Result<()> {
-        let record = format!(r#"["{}.","{}"]"#, NAMES[0], self.address(NAS));
-        for (host, expected) in [(NAS, &*record), (PI, NAMES[0])] {
+        let own_records = self.files.path().join(NAS.to_string());
+        ensure!(eventually(|| stored_items(&own_records).contains(NAMES[0])));
+        for host in [NAS, PI] {
             let file = self
                 .files
                 .path()
                 .join(format!("{host}/recovery/containers"));
             ensure!(eventually(
-                || std::fs::read_to_string(&file).is_ok_and(|text| text.contains(expected))
+                || std::fs::read_to_string(&file).is_ok_and(|text| text.contains(NAMES[0]))
             ));
         }
         for host in [NAS, PI] {

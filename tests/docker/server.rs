@@ -1,6 +1,8 @@
 //! Helpers that start a server for this test's containers and check its answers.
 
+use std::fs;
 use std::net::{IpAddr, Ipv4Addr};
+use std::path::Path;
 
 use anyhow::{Context as _, ensure};
 use hickory_proto::op::{Message, ResponseCode};
@@ -114,4 +116,15 @@ pub(super) fn ensure_no_data(response: &Message) -> anyhow::Result<()> {
         "not NODATA: {response:?}"
     );
     Ok(())
+}
+
+/// Returns the text of the files with stored items in a state directory.
+pub(crate) fn stored_items(state: &Path) -> String {
+    fs::read_dir(state.join("recovery"))
+        .into_iter()
+        .flatten()
+        .filter_map(|entry| Some(entry.ok()?.path()))
+        .filter(|path| path.extension().is_some_and(|end| end == "items"))
+        .filter_map(|path| fs::read_to_string(path).ok())
+        .collect()
 }

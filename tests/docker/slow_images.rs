@@ -1,7 +1,5 @@
 //! Tests of the names of containers while the engine is slow to describe an image.
 
-use std::fs;
-
 use anyhow::ensure;
 use hickory_proto::op::ResponseCode;
 use portolan_testkit::docker::FakeContainer;
@@ -13,7 +11,7 @@ use super::engine::names_label;
 use super::fake::{FakeEngine, container};
 use super::mirror::command;
 use super::restart::{await_more_queries, steady_load};
-use super::server::{HOST_IP, launch_server, with_label};
+use super::server::{HOST_IP, launch_server, stored_items, with_label};
 use crate::server::{ServerPorts, TestServer};
 use crate::support::portolan;
 
@@ -92,10 +90,7 @@ fn a_stored_name_is_served_while_the_image_is_inspected_after_a_restart() -> any
     let mut first = TestServer::spawn(launch(&state), ports, &with_label(&corefile(&engine)))?;
     first.await_count("connected to Docker daemon", 1)?;
     first.await_host(APP)?;
-    let file = state.path().join("recovery/containers");
-    ensure!(eventually(
-        || fs::read_to_string(&file).is_ok_and(|text| text.contains(APP))
-    ));
+    ensure!(eventually(|| stored_items(state.path()).contains(APP)));
     first.end()?;
 
     control.stall_image(&app("app").image_id());

@@ -1,6 +1,5 @@
 //! Tests that stopped containers harm no other, however many or however broken they are.
 
-use std::fs;
 use std::net::TcpListener;
 use std::time::Duration;
 
@@ -13,7 +12,7 @@ use tempfile::TempDir;
 
 use super::fake::FakeEngine;
 use super::mirror::await_rows;
-use super::server::launch_server;
+use super::server::{launch_server, stored_items};
 use crate::problems::{await_cleared, await_raised};
 use crate::server::{ServerPorts, TestServer};
 use crate::support::{portolan, portolan_after_boot};
@@ -58,7 +57,7 @@ fn a_failing_list_removes_no_name_that_a_stopped_container_had() -> anyhow::Resu
     let server = start(&engine, "linger until-removed", &state, ports)?;
     server.await_host("idle.example.org")?;
     eventually(|| {
-        let stored = fs::read_to_string(state.path().join("recovery/containers"))?;
+        let stored = stored_items(state.path());
         ensure!(stored.contains("name-idle") && stored.contains("name-job"));
         Ok(())
     })?;

@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::net::Ipv4Addr;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
@@ -15,11 +15,15 @@ use super::stores::Store;
 use crate::console::fixture::EngineFixture;
 use crate::console::lists::api_get;
 use crate::dns::upstream::ScriptedUpstream;
+use crate::docker::server::stored_items;
 use crate::server::TestServer;
 use crate::support::portolan_after_boot;
 
 /// An engine that runs only while the server is to write, and the number of its later containers.
 pub(super) struct ContainerNames(EngineFixture, usize);
+
+/// The same engine, for the file with the names that were local lately.
+pub(super) struct EarlierNames(ContainerNames);
 
 const WIKI: &str = "wiki.example.org";
 const HOST_IP: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 10);
@@ -28,7 +32,7 @@ const HOST_IP: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 10);
 const WRITE_TIME: Duration = Duration::from_secs(3);
 
 impl Store for ContainerNames {
-    const FILES: &str = "/containers";
+    const FILES: &str = ".items";
     const EXPIRES: bool = true;
 
     fn fill() -> anyhow::Result<(Self, Host)> {
@@ -45,7 +49,7 @@ impl Store for ContainerNames {
     fn ensure_served(host: &Host) -> anyhow::Result<()> {
         // Under a clock that is far ahead, the records look old. They are kept, but not served.
         if problems(&host.server)?.contains(&"clock_ahead".to_owned()) {
-            ensure!(stored_text(host)?.contains(WIKI));
+            ensure!(has_record(host, WIKI));
         } else {
             ensure!(host.address(WIKI)? == Some(HOST_IP));
         }
@@ -55,18 +59,45 @@ impl Store for ContainerNames {
     fn fail_to_write(&mut self, host: &Host) -> anyhow::Result<()> {
         let name = self.add_container(host)?;
         pause(WRITE_TIME);
-        ensure!(!stored_text(host)?.contains(&name));
+        ensure!(!has_record(host, &name));
         Ok(())
     }
 
     fn write(&mut self, host: &Host) -> anyhow::Result<()> {
-        let record = format!(r#"["{}.","{HOST_IP}"]"#, self.add_container(host)?);
+        let name = self.add_container(host)?;
         host.until(|host| {
-            ensure!(stored_text(host)?.contains(&record));
+            ensure!(has_record(host, &name));
+            ensure!(stored_names(host)?.contains(&name));
             Ok(())
         })?;
         self.0.0.end();
         Ok(())
+    }
+}
+
+impl Store for EarlierNames {
+    const FILES: &str = "/containers";
+    const EXPIRES: bool = true;
+
+    fn fill() -> anyhow::Result<(Self, Host)> {
+        let (store, host) = ContainerNames::fill()?;
+        Ok((Self(store), host))
+    }
+
+    fn ensure_served(host: &Host) -> anyhow::Result<()> {
+        ensure!(stored_names(host)?.contains(WIKI));
+        ContainerNames::ensure_served(host)
+    }
+
+    fn fail_to_write(&mut self, host: &Host) -> anyhow::Result<()> {
+        let before = stored_names(host)?;
+        self.0.fail_to_write(host)?;
+        ensure!(stored_names(host)? == before);
+        Ok(())
+    }
+
+    fn write(&mut self, host: &Host) -> anyhow::Result<()> {
+        self.0.write(host)
     }
 }
 
@@ -117,15 +148,28 @@ fn records_are_found_after_a_reload_has_changed_their_block() -> anyhow::Result<
 
 #[test]
 #[ignore = "needs mounts, faketime"]
+fn the_records_of_another_host_are_not_served() -> anyhow::Result<()> {
+    let (_store, mut host) = ContainerNames::fill()?;
+    host.corefile = host
+        .corefile
+        .replace("fallthrough", "fallthrough\nnode_name another");
+    host.restart()?;
+    await_ttl(&host.server, WIKI, 30)?;
+    ensure!(host.address(WIKI)? != Some(HOST_IP));
+    Ok(())
+}
+
+#[test]
+#[ignore = "needs mounts, faketime"]
 fn a_name_from_just_before_an_outage_is_stored_when_the_engine_is_back() -> anyhow::Result<()> {
     let (mut store, host) = ContainerNames::fill()?;
-    let record = format!(r#"["{}.","{HOST_IP}"]"#, store.add_container(&host)?);
+    let name = store.add_container(&host)?;
     store.0.0.end();
     pause(WRITE_TIME);
     store.0.0.restart()?;
     // The periodic check would come after a minute.
     eventually_within(Duration::from_secs(40), || {
-        ensure!(stored_text(&host)?.contains(&record));
+        ensure!(has_record(&host, &name));
         Ok(())
     })
 }
@@ -150,13 +194,12 @@ fn a_restart_without_a_change_writes_nothing() -> anyhow::Result<()> {
     let today = || unix_time().as_secs() / DAY.unsigned_abs();
     let day = today();
     let (mut store, mut host) = ContainerNames::fill()?;
-    let path = host.disk.path().join("recovery/containers");
-    let written = path.metadata()?.modified()?;
+    let written = write_times(&host)?;
     store.0.0.restart()?;
     host.restart()?;
     pause(WRITE_TIME);
-    // The file has the date, which changes at midnight.
-    ensure!(path.metadata()?.modified()? == written || today() != day);
+    // The files have the date, which changes at midnight.
+    ensure!(write_times(&host)? == written || today() != day);
     Ok(())
 }
 
@@ -186,7 +229,20 @@ fn without_a_state_directory_forwarded_ttls_are_short_only_after_a_boot() -> any
     Ok(())
 }
 
-fn stored_text(host: &Host) -> anyhow::Result<String> {
+fn write_times(host: &Host) -> anyhow::Result<Vec<SystemTime>> {
+    let mut paths = host.disk.files(ContainerNames::FILES)?;
+    paths.extend(host.disk.files(EarlierNames::FILES)?);
+    paths
+        .iter()
+        .map(|path| Ok(path.metadata()?.modified()?))
+        .collect()
+}
+
+fn has_record(host: &Host, name: &str) -> bool {
+    stored_items(host.disk.path()).contains(name)
+}
+
+fn stored_names(host: &Host) -> anyhow::Result<String> {
     Ok(fs::read_to_string(
         host.disk.path().join("recovery/containers"),
     )?)

@@ -7,7 +7,7 @@ use anyhow::ensure;
 use portolan_testkit::process::Signal;
 use portolan_testkit::wait::eventually;
 
-use super::containers::ContainerNames;
+use super::containers::{ContainerNames, EarlierNames};
 use super::host::Host;
 use super::known_hosts::KnownHosts;
 use super::proxy_facts::ProxyFacts;
@@ -56,6 +56,7 @@ stores! {
     secondary_zones => SecondaryZones "needs mounts, faketime",
     known_hosts => KnownHosts "needs mounts, faketime",
     container_names => ContainerNames "needs mounts, faketime",
+    earlier_names => EarlierNames "needs mounts, faketime",
     proxy_facts => ProxyFacts "needs mounts, faketime",
     proxy_sites => ProxySites "needs mounts, faketime",
 }

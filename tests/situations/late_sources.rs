@@ -17,6 +17,7 @@ use tempfile::TempDir;
 
 use crate::dns::transfers::peer::{SECRET, TransferPeer, transfer};
 use crate::docker::fake::FakeEngine;
+use crate::docker::server::stored_items;
 use crate::dynupdate::fixture::{SEED, run_updater};
 use crate::pools::service::FakeHttpService;
 use crate::problems::{await_cleared, await_raised};
@@ -529,11 +530,10 @@ impl Peers {
     }
 }
 
-/// Waits until the file of container names in the state directory contains `text`.
+/// Waits until the records of containers in the state directory contain `text`.
 fn await_stored(state: &TempDir, text: &str) -> anyhow::Result<()> {
-    let path = state.path().join("recovery/containers");
     eventually(|| {
-        ensure!(fs::read_to_string(&path)?.contains(text));
+        ensure!(stored_items(state.path()).contains(text));
         Ok(())
     })
 }

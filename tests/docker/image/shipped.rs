@@ -87,7 +87,8 @@ fn the_compose_file_of_a_cluster_joins_hosts_by_their_own_addresses() -> anyhow:
 /// the files there, apart from those with the names of containers.
 pub(super) fn writable_state(machine: &SimulatedHost) -> anyhow::Result<String> {
     let script = "cd \"${STATE_DIRECTORY:?}\" && busybox touch test && busybox rm test \
-                  && busybox find . -type f ! -path './recovery/containers*'";
+                  && busybox find . -type f ! -path './recovery/containers*' \
+                  ! -path './recovery/*.items*'";
     let command = ["exec", "--user=1000:1000", "portolan", "sh", "-c", script];
     machine.engine().docker(&command)
 }

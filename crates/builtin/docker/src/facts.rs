@@ -163,22 +163,29 @@ impl WorkloadKind {
     /// Returns the record source that identifies a container or service of this kind on the cluster
     /// member `member`.
     pub fn source(self, member: Arc<str>, id: Arc<str>, name: Arc<str>) -> RecordSource {
+        RecordSource::Local(self.local_source(member, id, name))
+    }
+
+    pub(crate) fn local_source(
+        self,
+        member: Arc<str>,
+        id: Arc<str>,
+        name: Arc<str>,
+    ) -> LocalSource {
         let kind = match self {
             Self::Container => &CONTAINER,
             Self::Service => &SERVICE,
         };
-        RecordSource::Local(LocalSource::new(kind, member, name).with_id(id))
+        LocalSource::new(kind, member, name).with_id(id)
     }
 
-    /// Returns the kind, the ID and the name of a source, if it is a container or a service.
-    pub(crate) fn from_source(source: &RecordSource) -> Option<(Self, Arc<str>, Arc<str>)> {
-        let source = source.workload()?;
-        let kind = if *source.kind == SERVICE {
+    /// Returns the kind of a source that is a container or a service.
+    pub(crate) fn of(source: &LocalSource) -> Self {
+        if *source.kind == SERVICE {
             Self::Service
         } else {
             Self::Container
-        };
-        Some((kind, Arc::clone(&source.id), Arc::clone(&source.name)))
+        }
     }
 }
 

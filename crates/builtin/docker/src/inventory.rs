@@ -26,6 +26,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use portolan_proto::Name;
+use portolan_source::Item;
 use portolan_table::LoadState;
 
 use self::actions::ContainerInventoryActions;
@@ -49,7 +50,6 @@ use crate::snapshot::{EngineAddresses, EngineSnapshot, PortSelection};
 use crate::source::probe_policy::HealthProbePolicy;
 use crate::verdict::hold::{EngineAbsence, Hold};
 use crate::verdict::location::HostState;
-use crate::verdict::rows::{RowKind, RowsBySource};
 use crate::verdict::state::RowState;
 use crate::verdict::{Served, Verdict};
 
@@ -136,11 +136,7 @@ impl ContainerInventory {
     }
 
     /// Serves rows from the store in the place of earlier ones, for the containers that have no others.
-    pub(crate) fn restore(
-        &mut self,
-        stored: RowsBySource,
-        now: Instant,
-    ) -> ContainerInventoryActions {
+    pub(crate) fn restore(&mut self, stored: Vec<Item>, now: Instant) -> ContainerInventoryActions {
         self.recovery_lists_left = MAX_RECOVERY_LISTS;
         let is_stored = |verdict: &Verdict| verdict.hold().is_some_and(Hold::is_stored);
         let mut restored: BTreeMap<_, _> = self
@@ -150,30 +146,29 @@ impl ContainerInventory {
             .map(|(id, verdict)| (Arc::clone(id), verdict.without_rows()))
             .collect();
 
-        for ((layer, source), rows) in stored {
-            let Some((kind, id, name)) = WorkloadKind::from_source(&source) else {
-                continue;
-            };
+        for item in stored {
+            let id = &item.source.id;
             let has_newer_rows = self
                 .verdicts
-                .get(&id)
+                .get(id)
                 .is_some_and(|known| known.served.is_some() && !is_stored(known));
-            if rows.is_empty() || has_newer_rows {
+            if item.rows.is_empty() || has_newer_rows {
                 continue;
             }
 
-            let verdict = restored.entry(Arc::clone(&id)).or_insert_with(|| Verdict {
-                kind,
-                id,
-                name,
+            let verdict = restored.entry(Arc::clone(id)).or_insert_with(|| Verdict {
+                kind: WorkloadKind::of(&item.source),
+                id: Arc::clone(id),
+                name: Arc::clone(&item.source.name),
                 ..Verdict::default()
             });
             let served = verdict
                 .served
                 .get_or_insert_with(|| Box::new(Served::stored(now)));
-            match layer {
-                RowKind::Explicit => served.rows.explicit.extend(rows),
-                RowKind::Derived => served.rows.derived.extend(rows),
+            if item.layer == self.config.layer {
+                served.rows.explicit.extend(item.rows);
+            } else {
+                served.rows.derived.extend(item.rows);
             }
         }
 

@@ -7,13 +7,12 @@ use portolan_clients::ContainerNames;
 use portolan_host_network::host_addresses;
 use portolan_memory::{GrowthBudget, NotEnoughMemory};
 use portolan_sites::EngineState;
-use portolan_table::{RecordRow, RecordSource};
+use portolan_source::Item;
 
 use crate::config::DockerConfig;
 use crate::facts::network::LanNetworks;
 use crate::facts::{ContainerFacts, SHORT_ID_LEN};
 use crate::verdict::Verdict;
-use crate::verdict::rows::RowKind;
 use crate::verdict::sites::ProxyNetworks;
 
 /// The verdicts of the containers and services of one engine.
@@ -127,16 +126,19 @@ impl EngineSnapshot {
     }
 
     /// Iterates over the rows of each container, first those of explicit names and then the derived ones.
-    pub(crate) fn rows(&self) -> impl Iterator<Item = ((RowKind, RecordSource), Vec<RecordRow>)> {
-        [RowKind::Explicit, RowKind::Derived]
-            .into_iter()
-            .flat_map(move |wanted| {
-                self.verdicts
-                    .iter()
-                    .flat_map(|verdict| verdict.updates(&self.config))
-                    .filter(move |(kind, _)| *kind == wanted)
-                    .map(|(kind, update)| ((kind, update.source), update.rows))
-            })
+    pub(crate) fn items(&self) -> impl Iterator<Item = Item> {
+        let derived_layer = self.config.derived.as_ref().map(|derived| derived.layer);
+        let layers = std::iter::once(self.config.layer).chain(derived_layer);
+        layers.flat_map(move |layer| {
+            self.verdicts
+                .iter()
+                .flat_map(|verdict| verdict.updates(&self.config))
+                .filter(move |update| update.layer == layer)
+                .filter_map(move |update| {
+                    let source = update.source.local()?.clone();
+                    Some(Item::new(source, layer, update.rows))
+                })
+        })
     }
 
     pub(crate) fn has_services(&self) -> bool {

@@ -73,10 +73,10 @@ impl ContainerInventoryActions {
         let old = before.updates(config);
         let new = next.updates(config);
 
-        for (_, update) in &old {
+        for update in &old {
             let is_replaced = new
                 .iter()
-                .any(|(_, other)| other.layer == update.layer && other.source == update.source);
+                .any(|other| other.layer == update.layer && other.source == update.source);
             if !is_replaced {
                 self.changes.push(SourceRecordsUpdate {
                     rows: Vec::new(),
@@ -88,9 +88,8 @@ impl ContainerInventoryActions {
 
         // Health checks and the report about missing addresses learn of containers from their changes.
         let is_new_check = health_check_of(before) != health_check_of(next);
-        for entry in new {
-            let is_unchanged = old.contains(&entry);
-            let (_, update) = entry;
+        for update in new {
+            let is_unchanged = old.contains(&update);
             let lacks_address = update.rows.iter().any(RecordRow::is_placeholder);
             if !is_unchanged || is_new_check || lacks_address {
                 self.changes.push(update);

@@ -1,16 +1,19 @@
-//! Remembers container names across a restart, in the file `recovery/containers`.
+//! Remembers container names across a restart.
 //!
 //! After a power cut no process knows the names, and a router would cache the public answers for
-//! them. The stored records of an engine are held until it lists its containers. All other names that
-//! were local lately, also those of other members, only shorten the TTL of forwarded answers.
+//! them. Each engine has an [`ItemStore`] with its [`records`], which are held until it lists its containers.
 //!
-//! The file also has the [recreated](crate::recreated) containers, about which the engine knows nothing,
-//! and the networks of the reverse proxies, which may start later than the containers behind them.
+//! The file `recovery/containers` has all names that were local lately, also those of other members, which
+//! only shorten the TTL of forwarded answers. It also has the [recreated](crate::recreated) containers, about
+//! which the engine knows nothing, and the networks of the reverse proxies, which may start later than the
+//! containers behind them.
 //!
-//! The server works without the file, so a failure to read or write it raises no problem. Stored
+//! The server works without the files, so a failure to read or write one raises no problem. Stored
 //! records are never offered to publishers.
 
 mod format;
+mod former_records;
+mod records;
 #[cfg(test)]
 mod tests;
 
@@ -23,21 +26,24 @@ use parking_lot::Mutex;
 use portolan_proto::{Name, is_reverse};
 use portolan_runtime::Tasks;
 use portolan_runtime::clock::{time_of_day, uptime};
+use portolan_source::{ItemStore, StoredCopy, WritePace};
 use portolan_state::{RecoveryFile, StateDirectory};
 use portolan_table::writer::TableBuilderHandle;
-use portolan_table::{EarlierNames, LoadState, RecordTable, TableLayerId};
+use portolan_table::{EarlierNames, LoadState, RecordTable, SourceKind, TableLayerId};
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use self::format::{StoredEngine, StoredNames};
+use self::records::MAX_RECORD_DAYS;
 use crate::reports::problems::PLUGIN;
 use crate::source::DockerHandle;
 use crate::source::watcher::WatcherRequest;
+use crate::words::{CONTAINER, SERVICE};
 
 /// The inputs of the task that stores and restores the names of one `docker-cluster` directive.
 pub struct NameStore {
-    /// The directory of the file.
+    /// The directory of the files.
     pub directory: StateDirectory,
     /// The identity of the directive's server block, which a reload may change.
     pub block: watch::Receiver<String>,
@@ -66,11 +72,7 @@ const LIST_WAIT: Duration = Duration::from_millis(250);
 /// The delay between a change and its write, which collects a burst of changes.
 const WRITE_DELAY: Duration = Duration::from_secs(2);
 
-/// The time between writes while names keep changing, and between checks while none does.
-const WRITE_INTERVAL: Duration = Duration::from_mins(1);
-
-/// The number of writes that may follow each other more closely after a quiet time.
-const MAX_QUICK_WRITES: u32 = 10;
+static KINDS: [&SourceKind; 2] = [&CONTAINER, &SERVICE];
 
 /// Held while the file is updated, because all directives share it.
 static UPDATING: Mutex<()> = Mutex::new(());
@@ -92,7 +94,7 @@ impl NameStore {
 
     async fn restore(&self, tasks: &Tasks) {
         let deadline = Instant::now() + LIST_WAIT;
-        let (mut stored, is_complete) = self.read().await.unwrap_or_default();
+        let (stored, is_complete) = self.read().await.unwrap_or_default();
         for engine in &self.engines {
             let config = &engine.config;
             // The watcher gets these before it connects, which it does once the recreated containers are restored.
@@ -127,23 +129,28 @@ impl NameStore {
             });
         }
         let block = self.block.borrow().clone();
-        for engine in &self.engines {
+        for (engine, store) in self.engines.iter().zip(self.record_stores(&block)) {
+            // Records in the common file are the newer ones, because each write removes them there.
             let url = &engine.config.member;
-            let Some(stored_engine) = stored.take_engine(&block, url, &self.node, time_of_day())
-            else {
+            let mut copy =
+                stored.former_records(&block, url, &self.node, self.layers, time_of_day());
+            if copy.is_none() {
+                copy = store.read(Some(MAX_RECORD_DAYS)).await;
+            }
+            let Some(copy) = copy else {
                 continue;
             };
             // After a reload, the engine inherits rows that are newer than the stored ones.
             if self.is_reloaded {
-                let is_whole = stored_engine.is_whole_for(&engine.config);
+                let is_whole = records::is_whole(&copy, &engine.config);
                 engine.knows_earlier_names.send_replace(is_whole);
             } else {
-                restore_engine(engine.clone(), stored_engine, deadline, tasks).await;
+                restore_engine(engine.clone(), copy, deadline, tasks).await;
             }
         }
     }
 
-    /// Returns the content of the file, and whether the last run can have stored all its names there.
+    /// Returns the content of the common file, and whether the last run can have stored all its names there.
     async fn read(&self) -> Option<(StoredNames, bool)> {
         let file = self.file();
         let path = file.path()?;
@@ -158,12 +165,16 @@ impl NameStore {
 
     async fn save_changes(&self) {
         let mut changes = self.builder.change_log().count();
-        // The time at which all quick writes are available again.
-        let mut refilled_at = Instant::now();
+        let mut block = self.block.borrow().clone();
+        let mut stores = self.record_stores(&block);
+        let mut pace = WritePace::default();
         loop {
             sleep(WRITE_DELAY).await;
-            let debt = refilled_at.saturating_duration_since(Instant::now());
-            sleep(debt.saturating_sub(WRITE_INTERVAL * MAX_QUICK_WRITES)).await;
+            pace.wait().await;
+            if *self.block.borrow() != block {
+                block.clone_from(&self.block.borrow());
+                stores = self.record_stores(&block);
+            }
             changes.mark_unchanged();
             // The records of an engine that is away are stored when it is back.
             let mut absent: Vec<_> = self
@@ -177,30 +188,33 @@ impl NameStore {
                 .iter()
                 .map(|engine| engine.config.recreated.next_change())
                 .collect();
-            if self.save().await {
-                refilled_at = refilled_at.max(Instant::now()) + WRITE_INTERVAL;
+            if self.save(block.clone(), &mut stores).await {
+                pace.note_write();
             }
             let mut returns: FuturesUnordered<_> = absent.iter_mut().map(has_returned).collect();
             tokio::select! {
                 Some(true) = returns.next() => {}
                 Some(()) = recreations.next() => {}
                 // The log shows neither a new address of a name, nor a disk that has room again.
-                _ = timeout(WRITE_INTERVAL, changes.changed()) => {}
+                _ = timeout(WritePace::INTERVAL, changes.changed()) => {}
             }
         }
     }
 
-    /// Brings the file up to date. Returns whether it differed.
-    async fn save(&self) -> bool {
+    /// Brings the files up to date. Returns whether any differed.
+    async fn save(&self, block: String, stores: &mut [ItemStore]) -> bool {
         let time = time_of_day();
+        let mut have_records_changed = false;
         let mut engines = Vec::new();
-        for engine in &self.engines {
+        for (engine, store) in self.engines.iter().zip(stores) {
             let config = &engine.config;
             let host_ips = config.host_ips.borrow().clone();
             // A host that shuts down may lose its engine or its address first.
             let is_current = *engine.connected.borrow() && !host_ips.is_empty();
             if is_current && let Some(snapshot) = engine.snapshot().await {
-                let stored = StoredEngine::new(snapshot.rows(), &self.node, host_ips, time)
+                let items = records::to_store(snapshot.items());
+                have_records_changed |= store.write(items, &host_ips).await.unwrap_or(true);
+                let stored = StoredEngine::new(&self.node, time)
                     .with_recreated(config.recreated.all())
                     .with_proxies(snapshot.proxy_networks);
                 engines.push((config.member.to_string(), stored));
@@ -208,7 +222,6 @@ impl NameStore {
         }
 
         let file = self.file();
-        let block = self.block.borrow().clone();
         let table = self.table.load_full();
         let layers = self.served_layers.clone();
         let update = move || {
@@ -224,7 +237,18 @@ impl NameStore {
             }
             has_changed
         };
-        spawn_blocking(update).await.unwrap_or_default()
+        spawn_blocking(update).await.unwrap_or_default() || have_records_changed
+    }
+
+    /// Returns the store for the records of each engine.
+    fn record_stores(&self, block: &str) -> Vec<ItemStore> {
+        self.engines
+            .iter()
+            .map(|engine| {
+                let identity = [PLUGIN, block, &engine.config.member, &self.node];
+                ItemStore::new(&self.directory, &identity, &KINDS, &self.layers)
+            })
+            .collect()
     }
 
     fn file(&self) -> RecoveryFile<StoredNames> {
@@ -243,7 +267,7 @@ async fn has_returned(connected: &mut watch::Receiver<bool>) -> bool {
 /// before the first list. A host that boots may not have its addresses yet.
 async fn restore_engine(
     engine: DockerHandle,
-    stored: StoredEngine,
+    stored: StoredCopy,
     deadline: Instant,
     tasks: &Tasks,
 ) {
@@ -264,11 +288,11 @@ async fn restore_engine(
     });
 }
 
-async fn restore_rows(engine: &DockerHandle, stored: &StoredEngine) {
-    let is_whole = stored.is_whole_for(&engine.config);
-    let rows = stored.rows(&engine.config);
+async fn restore_rows(engine: &DockerHandle, stored: &StoredCopy) {
+    let is_whole = records::is_whole(stored, &engine.config);
+    let items = records::to_serve(stored, &engine.config);
     engine
-        .call(|done| WatcherRequest::Restore(rows, done))
+        .call(|done| WatcherRequest::Restore(items, done))
         .await;
     engine.knows_earlier_names.send_replace(is_whole);
 }

@@ -17,7 +17,7 @@ use portolan_proto::Name;
 use portolan_runtime::Tasks;
 use portolan_runtime::clock::{now, sleep_until};
 use portolan_sites::DirectoryChanges;
-use portolan_source::{RowSender, TableClosed};
+use portolan_source::{Item, RowSender, TableClosed};
 use portolan_table::{LoadState, SourceRecordsUpdate, TableLayerId};
 use tokio::sync::{mpsc, oneshot, watch};
 
@@ -35,7 +35,6 @@ use crate::proxies::ProxyPublisher;
 use crate::snapshot::{EngineAddresses, EngineSnapshot, PortSelection};
 use crate::source::checks::ContainerHealthChecks;
 use crate::source::sink::DockerRecordSink;
-use crate::verdict::rows::RowsBySource;
 use crate::verdict::sites::ProxyNetworks;
 
 /// The state of the task that tracks one Docker engine's containers across reconnects.
@@ -68,7 +67,7 @@ pub(crate) enum WatcherRequest {
     Snapshot(Option<PortSelection>, oneshot::Sender<EngineSnapshot>),
     Addresses(oneshot::Sender<Option<EngineAddresses>>),
     /// Passes stored rows, and requests a reply when queries see them.
-    Restore(RowsBySource, oneshot::Sender<()>),
+    Restore(Vec<Item>, oneshot::Sender<()>),
     /// Passes the stored networks of the proxies.
     RecallProxies(ProxyNetworks),
 }

@@ -1,13 +1,12 @@
 //! Builds the rows of a container or service, for the table and for the publishers.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::HashSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
 use portolan_proto::{Name, Rdata};
 use portolan_table::{DesiredRecord, RecordPriority, RecordRow, RecordSource, SourceRecordsUpdate};
-use serde::{Deserialize, Serialize};
 
 use super::location::{HostState, Location, Placement};
 use super::{Verdict, VerdictContext};
@@ -22,17 +21,6 @@ pub(crate) struct WorkloadRows {
     pub(crate) derived: Vec<RecordRow>,
     /// The records for external DNS servers.
     pub(crate) desired: Vec<DesiredRecord>,
-}
-
-/// The rows of each container or service in each layer.
-pub(crate) type RowsBySource = BTreeMap<(RowKind, RecordSource), Vec<RecordRow>>;
-
-/// The layer of a row, in terms that stay the same across a restart.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub(crate) enum RowKind {
-    Explicit,
-    Derived,
 }
 
 /// The addresses that the names of one container point to.
@@ -158,7 +146,7 @@ impl Verdict {
     }
 
     /// Returns the rows as the table gets them, for each layer in which the container has any.
-    pub(crate) fn updates(&self, config: &DockerConfig) -> Vec<(RowKind, SourceRecordsUpdate)> {
+    pub(crate) fn updates(&self, config: &DockerConfig) -> Vec<SourceRecordsUpdate> {
         let Some(served) = &self.served else {
             return Vec::new();
         };
@@ -174,26 +162,22 @@ impl Verdict {
                 None => row,
             }
         };
+        let derived_layer = config.derived.as_ref().map(|derived| derived.layer);
         let layers = [
-            (RowKind::Explicit, Some(config.layer), &served.rows.explicit),
-            (
-                RowKind::Derived,
-                config.derived.as_ref().map(|derived| derived.layer),
-                &served.rows.derived,
-            ),
+            (Some(config.layer), &served.rows.explicit),
+            (derived_layer, &served.rows.derived),
         ];
 
         let mut updates = Vec::new();
-        for (kind, layer, rows) in layers {
+        for (layer, rows) in layers {
             if let Some(layer) = layer
                 && !rows.is_empty()
             {
-                let update = SourceRecordsUpdate {
+                updates.push(SourceRecordsUpdate {
                     layer,
                     source: self.source(config),
                     rows: rows.iter().map(mark).collect(),
-                };
-                updates.push((kind, update));
+                });
             }
         }
         updates

@@ -147,7 +147,7 @@ impl Simulation {
                     Step::Reload => world.inventory.inherit(&snapshot, world.now),
                     _ => world
                         .inventory
-                        .restore(snapshot.rows().collect(), world.now),
+                        .restore(snapshot.items().collect(), world.now),
                 };
                 world.apply(&actions);
                 assert_eq!(world.table, before);

@@ -215,7 +215,7 @@ fn earlier_rows_and_published_names_stay_while_the_image_is_awaited() {
         } else {
             world
                 .inventory
-                .restore(snapshot.rows().collect(), world.now)
+                .restore(snapshot.items().collect(), world.now)
         };
         world.apply(&taken_over);
         let mut actions = world.list_facts(vec![named()]);

@@ -85,7 +85,7 @@ fn a_server_that_restarts_during_an_update_keeps_the_name_of_the_service() {
     world.inventory = inventory_without_images(Arc::clone(&snapshot.config));
     world
         .inventory
-        .restore(snapshot.rows().collect(), world.now);
+        .restore(snapshot.items().collect(), world.now);
     poll(&mut world, &["starting"], 1);
     assert_eq!(served(&world).mark, Some(HoldReason::Replacement));
 }

@@ -462,7 +462,7 @@ fn a_restart_neither_drops_a_site_nor_serves_one_before_its_proxy_runs() {
     let snapshot = before.inventory.snapshot();
 
     let mut home = Home::starting(Some(&snapshot));
-    home.run(|inventory, now| inventory.restore(snapshot.rows().collect(), now));
+    home.run(|inventory, now| inventory.restore(snapshot.items().collect(), now));
     home.list(&[&labels]);
     assert_eq!(home.values("app.lan"), [V4]);
     home.describe(&[]);

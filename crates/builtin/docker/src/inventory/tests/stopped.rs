@@ -166,7 +166,7 @@ fn stored_names_of_stopped_containers_stay_until_the_engine_has_reported_them() 
     world.inventory = inventory_without_images(Arc::clone(&snapshot.config));
     world
         .inventory
-        .restore(snapshot.rows().collect(), world.now);
+        .restore(snapshot.items().collect(), world.now);
     let mut actions = world.inventory.handle_list(Vec::new(), world.now);
     world.inventory.complete_first_sync(world.now, &mut actions);
     world.apply(&actions);

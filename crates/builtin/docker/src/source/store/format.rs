@@ -7,18 +7,17 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
-use portolan_proto::{Name, Rdata};
+use portolan_proto::Name;
 use portolan_runtime::clock::TimeOfDay;
-use portolan_table::{HoldReason, RecordRow, RecordSource, RowStanding};
+use portolan_source::StoredCopy;
+use portolan_table::TableLayerId;
 use serde::{Deserialize, Serialize};
 
-use crate::config::DockerConfig;
+use super::former_records::{FormerSource, NO_RECORDS};
+use super::records::MAX_RECORD_DAYS;
+use crate::facts::ContainerId;
 use crate::facts::image::ImageDefaults;
-use crate::facts::{ContainerId, WorkloadKind};
-use crate::naming::screening::is_outside;
-use crate::verdict::rows::{RowKind, RowsBySource};
 use crate::verdict::sites::ProxyNetworks;
 
 /// The names of all directives, by the identity of their server blocks.
@@ -33,13 +32,14 @@ struct StoredBlock {
     engines: BTreeMap<String, StoredEngine>,
 }
 
-/// The records of one engine, and the host that has stored them.
+/// The facts about one engine besides its records, and the host that has stored them.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct StoredEngine {
     day: u64,
     node: String,
+    /// The two fields with the [records of release 0.3.0](super::former_records), which requires them.
     host_ips: Vec<IpAddr>,
-    sources: Vec<StoredSource>,
+    sources: Vec<FormerSource>,
     /// The hashes of what recreated containers have from earlier images, by their IDs. Version 1 allows
     /// this field to be absent, and its readers skip a field that they do not know.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -49,32 +49,11 @@ pub(super) struct StoredEngine {
     proxies: ProxyNetworks,
 }
 
-/// The records of a container or service in one layer.
-#[derive(Debug, PartialEq, Serialize, Deserialize)]
-struct StoredSource {
-    kind: WorkloadKind,
-    id: String,
-    name: String,
-    layer: RowKind,
-    standby: bool,
-    records: Box<[(String, StoredTarget)]>,
-}
-
-#[derive(Debug, PartialEq, Serialize, Deserialize)]
-#[serde(untagged)]
-enum StoredTarget {
-    Address(IpAddr),
-    Alias(String),
-}
-
-/// The age in days after which records are no longer served.
-const MAX_RECORD_DAYS: u64 = 7;
-
-/// The age in days after which names and records are removed from the file.
+/// The age in days after which names and engines are removed from the file.
 const MAX_STORED_DAYS: u64 = 30;
 
-/// The number of records that are stored for an engine, and of current names for a block.
-pub(super) const MAX_ENTRIES: usize = 16_384;
+/// The number of current names that are stored for a block.
+pub(super) const MAX_NAMES: usize = 16_384;
 
 /// The number of labels and variables that are stored for the recreated containers of an engine.
 pub(super) const MAX_COPIED_DEFAULTS: usize = 16_384;
@@ -113,17 +92,31 @@ impl StoredNames {
             .map(|engine| &engine.proxies)
     }
 
-    /// Takes the records of an engine, unless they may be old or another host has stored them.
-    pub(super) fn take_engine(
-        &mut self,
+    /// Returns the records that release 0.3.0 has stored for an engine, unless they may be old or are those
+    /// of another host. `layers` are those of the explicit and of the derived names.
+    pub(super) fn former_records(
+        &self,
         block: &str,
-        url: &str,
+        url: &Arc<str>,
         node: &str,
+        layers: [TableLayerId; 2],
         time: TimeOfDay,
-    ) -> Option<StoredEngine> {
-        let engine = self.0.get_mut(block)?.engines.remove(url)?;
-        let age = day(time.latest()).saturating_sub(engine.day);
-        (engine.node == node && age <= MAX_RECORD_DAYS).then_some(engine)
+    ) -> Option<StoredCopy> {
+        let engine = self.0.get(block)?.engines.get(&**url)?;
+        let age = StoredCopy::day_of(time).saturating_sub(engine.day);
+        if engine.host_ips == NO_RECORDS || engine.node != node || age > MAX_RECORD_DAYS {
+            return None;
+        }
+        let items = engine
+            .sources
+            .iter()
+            .filter_map(|source| source.to_item(url, layers))
+            .collect();
+        Some(StoredCopy {
+            items,
+            host_addresses: engine.host_ips.clone(),
+            day: engine.day,
+        })
     }
 
     /// Adds the current names and engines of a block, and removes what is too old. Returns whether
@@ -135,14 +128,15 @@ impl StoredNames {
         engines: Vec<(String, StoredEngine)>,
         time: TimeOfDay,
     ) -> bool {
-        let is_kept = |last: u64| day(time.earliest()).saturating_sub(last) <= MAX_STORED_DAYS;
+        let earliest_day = StoredCopy::day_of(time.earliest().into());
+        let is_kept = |last: u64| earliest_day.saturating_sub(last) <= MAX_STORED_DAYS;
         self.0.retain(|_, block| {
             block.names.retain(|_, last| is_kept(*last));
             block.engines.retain(|_, engine| is_kept(engine.day));
             !block.names.is_empty() || !block.engines.is_empty()
         });
         let block = self.0.entry(block).or_default();
-        let mut has_changed = block.update_names(names, day(time.latest()));
+        let mut has_changed = block.update_names(names, StoredCopy::day_of(time));
         for (url, engine) in engines {
             has_changed |= block.engines.get(&url) != Some(&engine);
             block.engines.insert(url, engine);
@@ -156,7 +150,7 @@ impl StoredBlock {
     fn update_names(&mut self, current: impl Iterator<Item = Name>, today: u64) -> bool {
         let mut former = std::mem::take(&mut self.names);
         let mut has_changed = false;
-        for name in current.take(MAX_ENTRIES).map(|name| name.to_string()) {
+        for name in current.take(MAX_NAMES).map(|name| name.to_string()) {
             has_changed |= former.remove(&name) != Some(today);
             self.names.insert(name, today);
         }
@@ -168,25 +162,12 @@ impl StoredBlock {
 }
 
 impl StoredEngine {
-    pub(super) fn new(
-        rows: impl IntoIterator<Item = ((RowKind, RecordSource), Vec<RecordRow>)>,
-        node: &str,
-        host_ips: Vec<IpAddr>,
-        time: TimeOfDay,
-    ) -> Self {
-        let mut count = 0;
-        let sources = rows
-            .into_iter()
-            .filter_map(|((layer, source), rows)| StoredSource::new(layer, &source, &rows))
-            .take_while(|source| {
-                count += source.records.len();
-                count <= MAX_ENTRIES
-            });
+    pub(super) fn new(node: &str, time: TimeOfDay) -> Self {
         Self {
-            day: day(time.latest()),
+            day: StoredCopy::day_of(time),
             node: node.to_owned(),
-            host_ips,
-            sources: sources.collect(),
+            host_ips: NO_RECORDS.into(),
+            sources: Vec::new(),
             recreated: BTreeMap::new(),
             proxies: ProxyNetworks::new(),
         }
@@ -211,80 +192,4 @@ impl StoredEngine {
     pub(super) fn with_proxies(self, proxies: ProxyNetworks) -> Self {
         Self { proxies, ..self }
     }
-
-    /// Returns whether no record is lost, because the host still has all of the stored addresses.
-    pub(super) fn is_whole_for(&self, config: &DockerConfig) -> bool {
-        let current = config.host_ips.borrow();
-        self.host_ips
-            .iter()
-            .all(|address| current.contains(address))
-    }
-
-    /// Returns the records as held rows, without those that the host's present addresses or the
-    /// configuration contradict. A host that has none of the stored addresses gets no rows.
-    pub(super) fn rows(&self, config: &DockerConfig) -> RowsBySource {
-        let current = config.host_ips.borrow();
-        let lost: Vec<_> = self
-            .host_ips
-            .iter()
-            .filter(|address| !current.contains(address))
-            .collect();
-        if lost.len() == self.host_ips.len() {
-            return RowsBySource::new();
-        }
-        let row = |(owner, target): &(String, StoredTarget)| {
-            let owner: Name = owner.parse().ok()?;
-            let rdata = match target {
-                _ if is_outside(&owner, &config.settings.allowed_zones) => return None,
-                StoredTarget::Address(address) if lost.contains(&address) => return None,
-                StoredTarget::Address(address) => Rdata::from(*address),
-                StoredTarget::Alias(name) => Rdata::Cname(name.parse().ok()?),
-            };
-            Some(RecordRow::new(owner, rdata, config.settings.ttl))
-        };
-        let sources = self.sources.iter().map(|stored| {
-            let rows = stored
-                .records
-                .iter()
-                .filter_map(row)
-                .map(|row| if stored.standby { row.standby() } else { row })
-                .map(|row| row.held(HoldReason::SourceAway));
-            let source = stored.kind.source(
-                Arc::clone(&config.member),
-                Arc::from(&*stored.id),
-                Arc::from(&*stored.name),
-            );
-            ((stored.layer, source), rows.collect())
-        });
-        sources.collect()
-    }
-}
-
-impl StoredSource {
-    fn new(layer: RowKind, source: &RecordSource, rows: &[RecordRow]) -> Option<Self> {
-        let (kind, id, name) = WorkloadKind::from_source(source)?;
-        let record = |row: &RecordRow| {
-            let target = match &row.rdata {
-                _ if row.is_placeholder() => return None,
-                Rdata::A(address) => StoredTarget::Address((*address).into()),
-                Rdata::Aaaa(address) => StoredTarget::Address((*address).into()),
-                Rdata::Cname(name) => StoredTarget::Alias(name.to_string()),
-                Rdata::Ptr(_) => return None,
-            };
-            Some((row.owner.to_string(), target))
-        };
-        Some(Self {
-            kind,
-            id: id.to_string(),
-            name: name.to_string(),
-            layer,
-            standby: rows.first()?.state.standing != RowStanding::Active,
-            records: rows.iter().filter_map(record).collect(),
-        })
-    }
-}
-
-/// Returns the number of whole days in a time since 1970.
-fn day(time: Duration) -> u64 {
-    time.as_secs() / 86_400
 }
