@@ -8,7 +8,8 @@
 //! [`RecordSetVersion`](crate::wire::RecordSetVersion). It only moves forward, by a delta that
 //! starts at the stored version or by a snapshot. Deltas that arrive early are buffered. A member
 //! that learns of a newer version, from a gap, an announcement or a digest, waits briefly and pulls
-//! the set, alternating between its owner and the member that reported it.
+//! the set, alternating between its owner and the member that reported it. A copy that came without
+//! the typed descriptions of its sources is completed later: see [`items`].
 //!
 //! **Serving** depends on membership alone:
 //!
@@ -65,6 +66,7 @@ mod handover;
 mod heartbeat;
 mod hold;
 mod indirect;
+mod items;
 mod joins;
 mod member;
 mod model;

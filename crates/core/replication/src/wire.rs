@@ -20,27 +20,33 @@ use std::sync::Arc;
 
 use portolan_proto::{Name, Rdata};
 use portolan_table::{
-    DesiredRecordsBySource, PublishJobOffers, RecordPriority, RecordRow, Sharing, SourceOrigin,
-    TableLayerId, WildcardDepth,
+    DesiredRecordsBySource, PublishJobOffers, RecordRow, Sharing, SourceOrigin, TableLayerId,
+    WildcardDepth,
 };
 use portolan_targets::HealthBallot;
 
 use crate::member::{MemberId, ShortMemberId};
 
 mod error;
+mod item;
 mod read;
 mod ttl_field;
 mod write;
 
 pub(crate) use error::WireError;
 pub use read::{direct_message_fields, exchange_sender, fragment_fields, skip_unknown_kinds};
-pub(crate) use write::{AntiEntropyDigestBuilder, RecordSetDeltaPacker, snapshot};
+pub(crate) use write::{
+    AntiEntropyDigestBuilder, EncodedRecordSet, RecordSetDeltaPacker, snapshot,
+};
 pub use write::{direct_message, fragment};
 
 /// The protocol version. Members with different versions cannot form a cluster.
 pub(crate) const PROTOCOL: u8 = 1;
 
-/// Maximum length of a source's description, in octets.
+/// The maximum size of a message that can be sent in fragments, in octets.
+pub const MAX_FRAGMENTED_OCTETS: usize = 1 << 20;
+
+/// Maximum length of a source's title, in octets.
 pub(crate) const MAX_ORIGIN: usize = 200;
 
 /// The highest epoch that a message may carry.
@@ -182,11 +188,30 @@ pub(crate) enum RecordSetChange {
     Complete,
 }
 
+impl RecordSetChange {
+    fn source(&self) -> Option<&SourceRecords> {
+        match self {
+            Self::Put(_, source) => Some(source),
+            Self::Remove(_) | Self::Complete => None,
+        }
+    }
+
+    fn source_mut(&mut self) -> Option<&mut SourceRecords> {
+        match self {
+            Self::Put(_, source) => Some(source),
+            Self::Remove(_) | Self::Complete => None,
+        }
+    }
+}
+
 /// The records of one source, with a description of that source.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct SourceRecords {
-    /// A human-readable description of the source.
+    /// The description of the source.
     pub(crate) origin: SourceOrigin,
+    /// The item as its owner has encoded it, which is passed on unchanged. It is empty if the records came
+    /// without one, and `origin` may then have the item of an earlier version.
+    pub(crate) encoded_item: Box<[u8]>,
     /// The source's records of the known types.
     pub(crate) rows: Vec<RecordRow>,
     /// The encoded records of other types, which are passed on but not served.
@@ -221,6 +246,8 @@ pub(crate) struct RecordSetRequest {
     pub(crate) owner: MemberId,
     /// The version that the sender already holds.
     pub(crate) have: RecordSetVersion,
+    /// Whether items are missing from the sender's copy, so that it wants the same version too.
+    pub(crate) needs_items: bool,
 }
 
 /// A message with the complete record set of one member.
@@ -339,20 +366,6 @@ pub(crate) struct HealthBallotMessage {
     pub(crate) ballot: HealthBallot,
 }
 
-impl DesiredRecordsMessage {
-    /// Returns the lowest message kind that carries all fields. Release 0.2.0 accepts no other.
-    fn kind(&self) -> u8 {
-        let records = || self.wanted.values().flat_map(|records| records.iter());
-        if records().any(|record| record.priority != RecordPriority::Active) {
-            kind::DESIRED_SET_WITH_PRIORITIES
-        } else if records().any(|record| record.provider_specific.is_some()) {
-            kind::DESIRED_SET_WITH_PROPERTIES
-        } else {
-            kind::DESIRED_SET
-        }
-    }
-}
-
 /// The wire codes of the message kinds.
 mod kind {
     pub(super) const DELTA: u8 = 1;
@@ -365,20 +378,19 @@ mod kind {
     pub(super) const RESTARTED: u8 = 6;
     pub(super) const ZONES: u8 = 7;
     pub(super) const DESIRED_SET_REQUEST: u8 = 8;
-    pub(super) const DESIRED_SET: u8 = 9;
+    /// As `DESIRED_SET`, without properties and priorities. Only release 0.3.0 sends it.
+    pub(super) const PLAIN_DESIRED_SET: u8 = 9;
     pub(super) const POLL: u8 = 10;
     pub(super) const VOTES: u8 = 11;
-    /// A `DesiredRecordsMessage` in which each record is followed by its provider-specific
-    /// properties, and at least one has some.
-    pub(super) const DESIRED_SET_WITH_PROPERTIES: u8 = 12;
+    /// As `DESIRED_SET`, without priorities. Only release 0.3.0 sends it.
+    pub(super) const DESIRED_SET_WITHOUT_PRIORITIES: u8 = 12;
     /// A direct message between two members. The `messaging` module defines its fields, and
     /// replication never sees it.
     pub(super) const DIRECT: u8 = 13;
     /// A part of a message that could not be sent over TCP.
     pub(super) const FRAGMENT: u8 = 14;
     pub(super) const HELD_SET: u8 = 15;
-    /// As `DESIRED_SET_WITH_PROPERTIES`, with a priority after the properties. At least one record is not active.
-    pub(super) const DESIRED_SET_WITH_PRIORITIES: u8 = 16;
+    pub(super) const DESIRED_SET: u8 = 16;
     pub(super) const SHORT_DIGEST: u8 = 17;
 }
 
@@ -398,10 +410,21 @@ impl HealthBallotMessage {
 impl SourceRecords {
     pub(crate) fn new(origin: SourceOrigin, rows: Vec<RecordRow>) -> Self {
         Self {
+            encoded_item: origin.item.as_deref().map(item::encode).unwrap_or_default(),
             origin,
             rows,
             unknown_rows: Vec::new(),
         }
+    }
+
+    /// Returns whether the records came without their item.
+    pub(crate) fn lacks_item(&self) -> bool {
+        self.encoded_item.is_empty()
+    }
+
+    pub(crate) fn drop_item(&mut self) {
+        self.origin.item = None;
+        self.encoded_item = Box::default();
     }
 
     /// Returns the number of records of all types.
@@ -409,8 +432,8 @@ impl SourceRecords {
         self.rows.len() + self.unknown_rows.len()
     }
 
-    /// Estimates the encoded size of the source in octets. The estimate may be a few octets too
-    /// high.
+    /// Estimates the encoded size of the source without its item, in octets. The estimate may be a few
+    /// octets too high.
     pub(crate) fn encoded_size(&self) -> usize {
         let rdata_size = |rdata: &Rdata| match rdata {
             Rdata::A(_) => 4,

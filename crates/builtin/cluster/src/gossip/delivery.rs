@@ -8,6 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use portolan_replication::MAX_MEMBERS;
+use portolan_replication::wire::MAX_FRAGMENTED_OCTETS;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
@@ -55,8 +56,7 @@ impl GossipNode {
         if !reliable {
             return self.send_datagram(to, message).await;
         }
-        let has_fallback =
-            self.is_online(to).await && message.len() <= fragments::MAX_FRAGMENTED_OCTETS;
+        let has_fallback = self.is_online(to).await && message.len() <= MAX_FRAGMENTED_OCTETS;
         if has_fallback {
             self.send_with_fallback(to, message).await
         } else {

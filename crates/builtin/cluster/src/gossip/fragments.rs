@@ -7,10 +7,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::{Buf as _, Bytes};
-use portolan_replication::wire;
-
-/// The maximum size of a message that is sent in fragments.
-pub(crate) const MAX_FRAGMENTED_OCTETS: usize = 1 << 20;
+use portolan_replication::wire::{self, MAX_FRAGMENTED_OCTETS};
 
 /// The octets of a message in each fragment. With the headers, it fits into a gossip datagram.
 const FRAGMENT_OCTETS: usize = 1_200;

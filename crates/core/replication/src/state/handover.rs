@@ -12,7 +12,7 @@ use super::set::RecordSetUpdateOutcome;
 use super::{MAX_MEMBERS, OutgoingMessage, ReplicationActions, ReplicationState, serve};
 use crate::member::MemberId;
 use crate::rules::{HOLD_LIMIT, ReplicationRules};
-use crate::wire::{ClusterMessage, HeldRecordSet, RecordSetSnapshot};
+use crate::wire::{HeldRecordSet, RecordSetSnapshot};
 
 /// A member that was online for this long before another's last heartbeat has that member's records.
 const SYNC_TIME: Duration = Duration::from_secs(5);
@@ -46,16 +46,16 @@ impl ReplicationState {
             return;
         };
 
-        let octets = ClusterMessage::HeldSet(message).encode();
+        let set = message.encode();
         for to in recipients {
             if let Some(recipient) = self.members.get_mut(&to)
-                && recipient.send_budget.try_spend(octets.len(), now)
+                && let Some(octets) = recipient.charge_set(&set, now)
             {
                 actions.sends.push(OutgoingMessage {
                     to,
                     address: recipient.address,
                     reliable: true,
-                    octets: octets.clone(),
+                    octets,
                 });
             } else if let Some(hold) = self.hold_of(id) {
                 // The set is sent once the budget allows it.
@@ -73,6 +73,11 @@ impl ReplicationState {
         actions: &mut ReplicationActions,
     ) {
         let id = held.set.owner.clone();
+        if let Some(member) = self.members.get_mut(&id).filter(|member| member.is_held) {
+            // The first copy may have come without items, and the owner cannot be asked.
+            let changed = member.set.add_items(held.set);
+            return serve::emit_changed(&id, member, changed, &self.rules, actions);
+        }
         if id == self.me || self.past.departed.contains(&id) {
             return;
         }

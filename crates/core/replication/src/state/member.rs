@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use super::heartbeat::RemoteHeartbeat;
 use super::hold::RecordHold;
+use super::items::ItemRequest;
 use super::set::RemoteRecordSet;
 use crate::member::{MemberId, MemberState};
 use crate::rules::MAX_OCTETS;
@@ -47,6 +48,8 @@ pub(super) struct RemoteMember {
     pub(super) formers: Vec<MemberId>,
     /// The rate limit on record sets sent to this member.
     pub(super) send_budget: SendBudget,
+    /// The rate limit on their items, which thus take nothing from the records.
+    pub(super) item_budget: SendBudget,
 }
 
 /// The progress of bringing our copy of a member's record set up to date.
@@ -60,6 +63,7 @@ pub(super) struct SyncProgress {
     /// The time before which the member's record set is not requested again because it exceeded the
     /// limits, or `None` if it did not.
     pub(super) refused_until: Option<Instant>,
+    pub(super) item_request: Option<ItemRequest>,
 }
 
 /// A token bucket that limits the octets of record sets sent to a member on request. Without a
@@ -130,6 +134,7 @@ impl RemoteMember {
             sync: SyncProgress::default(),
             formers: Vec::new(),
             send_budget: SendBudget::full(now),
+            item_budget: SendBudget::full(now),
         }
     }
 

@@ -12,7 +12,8 @@ use crate::member::MemberId;
 use crate::rules::ReplicationRules;
 use crate::wire;
 use crate::wire::{
-    MAX_EPOCH, MAX_ROWS, RecordSetChange, RecordSetDeltaPacker, RecordSetVersion, SourceRecords,
+    EncodedRecordSet, MAX_EPOCH, MAX_ROWS, RecordSetChange, RecordSetDeltaPacker, RecordSetVersion,
+    SourceRecords,
 };
 
 /// The minimum interval between announcements of record changes to the cluster. Changes within it
@@ -39,15 +40,15 @@ pub(super) struct LocalRecordSet {
     /// The size of the sources in `shared`.
     size: RecordSetSize,
     max_size: RecordSetSize,
-    /// The encoded changes that are not announced yet; the last one produces the current version.
+    /// The changes that are not announced yet; the last one produces the current version.
     /// `None` if other members must request the whole record set.
-    pending: Option<Vec<Vec<u8>>>,
+    pending: Option<Vec<RecordSetChange>>,
     /// The time to announce the pending changes.
     flush_at: Option<Instant>,
     /// The time of the last announcement.
     flushed: Option<Instant>,
     /// The cached snapshot message of the current version.
-    snapshot: Option<Bytes>,
+    snapshot: Option<EncodedRecordSet>,
 }
 
 impl LocalRecordSet {
@@ -131,7 +132,7 @@ impl LocalRecordSet {
     pub(super) fn set_complete(&mut self, now: Instant) {
         if !self.complete {
             self.complete = true;
-            self.queue_change(&RecordSetChange::Complete, now);
+            self.queue_change(RecordSetChange::Complete, now);
         }
     }
 
@@ -226,7 +227,7 @@ impl LocalRecordSet {
     }
 
     /// Encodes the whole record set as a snapshot message.
-    pub(super) fn snapshot(&mut self, me: &MemberId) -> Bytes {
+    pub(super) fn snapshot(&mut self, me: &MemberId) -> EncodedRecordSet {
         let entries = self.shared.iter().map(|(key, source)| (*key, source));
         self.snapshot
             .get_or_insert_with(|| wire::snapshot(me, self.stamp, self.complete, entries))
@@ -251,7 +252,7 @@ impl LocalRecordSet {
         if let Some(before) = self.shared.insert(key, source) {
             self.size = self.size - RecordSetSize::of(&before);
         }
-        self.queue_change(&op, now);
+        self.queue_change(op, now);
     }
 
     /// Removes a source from the replicated record set and returns it, or `None` if it was not in
@@ -259,17 +260,17 @@ impl LocalRecordSet {
     fn remove(&mut self, key: u64, now: Instant) -> Option<SourceRecords> {
         let before = self.shared.remove(&key)?;
         self.size = self.size - RecordSetSize::of(&before);
-        self.queue_change(&RecordSetChange::Remove(key), now);
+        self.queue_change(RecordSetChange::Remove(key), now);
         Some(before)
     }
 
     /// Increments the version and queues the change for announcement.
-    fn queue_change(&mut self, op: &RecordSetChange, now: Instant) {
+    fn queue_change(&mut self, op: RecordSetChange, now: Instant) {
         self.stamp.version += 1;
         self.snapshot = None;
         if let Some(pending) = &mut self.pending {
             if pending.len() < MAX_PENDING {
-                pending.push(op.encode());
+                pending.push(op);
             } else {
                 // Members pull the whole set instead of so many changes.
                 self.pending = None;
@@ -287,6 +288,6 @@ impl LocalRecordSet {
 fn size_limit(rules: &ReplicationRules) -> RecordSetSize {
     RecordSetSize {
         records: rules.max_records.min(MAX_ROWS),
-        octets: rules.max_octets,
+        ..RecordSetSize::allowed_by(rules)
     }
 }

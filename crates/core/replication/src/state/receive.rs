@@ -345,5 +345,6 @@ impl ReplicationState {
 
         self.replace_formers_of(id, now, actions);
         self.end_replaced_holds(actions);
+        self.request_missing_items(now, actions);
     }
 }

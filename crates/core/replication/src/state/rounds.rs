@@ -10,7 +10,7 @@ use rand::rngs::SmallRng;
 use super::set::SetRefusal;
 use super::{OutgoingMessage, ReplicationActions, ReplicationNotice, ReplicationState, serve};
 use crate::member::MemberId;
-use crate::wire::{ClusterMessage, RecordSetRequest, RecordSetVersion};
+use crate::wire::{ClusterMessage, EncodedRecordSet, RecordSetRequest, RecordSetVersion};
 
 /// The number of members that get a digest of record set versions with each heartbeat.
 const DIGEST_TARGETS: usize = 2;
@@ -67,6 +67,7 @@ impl ReplicationState {
             self.announce_restarts(now, actions);
             self.send_digests(DIGEST_TARGETS, actions);
             self.request_heartbeats(actions);
+            self.request_missing_items(now, actions);
         }
     }
 
@@ -217,6 +218,7 @@ impl ReplicationState {
             from: self.me.clone(),
             owner: owner.clone(),
             have: member.set.stamp(),
+            needs_items: false,
         });
         actions.notices.push(ReplicationNotice::Pull);
         actions.sends.push(OutgoingMessage {
@@ -263,8 +265,8 @@ impl ReplicationState {
         }
     }
 
-    /// Sends the requested record set if our version is newer and the rate limit for the requester
-    /// allows it.
+    /// Sends the requested record set if we have something that the requester lacks, and the rate
+    /// limit allows it.
     fn answer_pull(
         &mut self,
         pull: &RecordSetRequest,
@@ -275,18 +277,12 @@ impl ReplicationState {
         if self.has_left {
             return;
         }
-        let Some(octets) = self.snapshot_if_newer(pull) else {
+        let octets = self
+            .requested_items(pull, now)
+            .or_else(|| self.requested_records(pull, now, actions));
+        let Some(octets) = octets else {
             return;
         };
-
-        let Some(requester) = self.members.get_mut(&pull.from) else {
-            return;
-        };
-        if !requester.send_budget.try_spend(octets.len(), now) {
-            // A legitimate requester will retry.
-            actions.notices.push(ReplicationNotice::PullRefused);
-            return;
-        }
         actions.sends.push(OutgoingMessage {
             to: pull.from.clone(),
             address,
@@ -295,9 +291,25 @@ impl ReplicationState {
         });
     }
 
+    /// Returns the requested record set, if our version is newer and the rate limit allows it.
+    fn requested_records(
+        &mut self,
+        pull: &RecordSetRequest,
+        now: Instant,
+        actions: &mut ReplicationActions,
+    ) -> Option<Bytes> {
+        let set = self.snapshot_if_newer(pull)?;
+        let octets = self.members.get_mut(&pull.from)?.charge_set(&set, now);
+        if octets.is_none() {
+            // A legitimate requester will retry.
+            actions.notices.push(ReplicationNotice::PullRefused);
+        }
+        octets
+    }
+
     /// Encodes the requested record set, unless our version is no newer than the requester's or its
     /// owner is not online.
-    fn snapshot_if_newer(&mut self, pull: &RecordSetRequest) -> Option<Bytes> {
+    fn snapshot_if_newer(&mut self, pull: &RecordSetRequest) -> Option<EncodedRecordSet> {
         if pull.owner == self.me {
             return (self.own.stamp() > pull.have).then(|| self.own.snapshot(&self.me));
         }

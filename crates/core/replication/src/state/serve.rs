@@ -97,7 +97,7 @@ pub(super) fn emit_changed(
             let origin = source
                 .map(|source| source.origin.clone())
                 .unwrap_or_default();
-            emit(id, key, origin, rows, actions);
+            emit(id, key, origin, as_served(member, rows), actions);
         }
     }
     report_refused(id, refused, actions);

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bytes::Bytes;
 use portolan_memory::GrowthBudget;
 
 use super::size::RecordSetSize;
@@ -11,7 +10,8 @@ use crate::rules::ReplicationRules;
 use crate::validate::RecordRejection;
 use crate::wire;
 use crate::wire::{
-    RecordSetChange, RecordSetDelta, RecordSetSnapshot, RecordSetVersion, SourceRecords,
+    EncodedRecordSet, RecordSetChange, RecordSetDelta, RecordSetSnapshot, RecordSetVersion,
+    SourceRecords,
 };
 
 /// Maximum number of out-of-order deltas that are buffered per member.
@@ -32,7 +32,7 @@ pub(super) struct RemoteRecordSet {
     /// Buffered out-of-order deltas, by epoch and first version.
     buffered: BTreeMap<RecordSetVersion, Vec<RecordSetChange>>,
     /// The cached snapshot message of the current version.
-    snapshot: Option<Bytes>,
+    snapshot: Option<EncodedRecordSet>,
 }
 
 /// The result of applying a delta or snapshot to a copy of a record set.
@@ -58,9 +58,10 @@ pub(super) struct SetRefusal {
     pub(super) why: RecordRejection,
 }
 
-/// The most memory that a source and a record take without their text, here and in the record table.
+/// The most memory that a source, a record and an item take without their text, here and in the record table.
 const SOURCE_BYTES: usize = 800;
 const RECORD_BYTES: usize = 300;
+const ITEM_BYTES: usize = 240;
 
 impl RemoteRecordSet {
     pub(super) fn stamp(&self) -> RecordSetVersion {
@@ -74,6 +75,11 @@ impl RemoteRecordSet {
 
     pub(super) fn is_complete(&self) -> bool {
         self.complete
+    }
+
+    /// Returns whether a source came without its item.
+    pub(super) fn lacks_items(&self) -> bool {
+        self.size.items < self.sources.len()
     }
 
     /// Returns the number of records.
@@ -108,22 +114,31 @@ impl RemoteRecordSet {
         }
     }
 
-    /// Applies a snapshot if it is newer, and then any buffered deltas that follow it.
+    /// Applies a snapshot if it is newer, and then any buffered deltas that follow it. One of the same
+    /// version can supply missing items.
     pub(super) fn apply_snapshot(
         &mut self,
-        snapshot: RecordSetSnapshot,
+        mut snapshot: RecordSetSnapshot,
         rules: &ReplicationRules,
     ) -> RecordSetUpdateOutcome {
         if snapshot.stamp <= self.stamp {
-            return RecordSetUpdateOutcome::Old;
+            let changed = self.add_items(snapshot);
+            return if changed.is_empty() {
+                RecordSetUpdateOutcome::Old
+            } else {
+                RecordSetUpdateOutcome::Applied(changed)
+            };
         }
-        let size = snapshot
-            .entries
-            .iter()
-            .fold(RecordSetSize::default(), |size, (_, source)| {
-                size + RecordSetSize::of(source)
-            });
-        if let Err(refusal) = self.admit(size, snapshot.entries.len(), rules) {
+
+        let source_count = snapshot.entries.len();
+        // Records matter more than their items.
+        if !self.has_memory_for(RecordSetSize::of_all(&snapshot.entries), source_count) {
+            for (_, source) in &mut snapshot.entries {
+                source.drop_item();
+            }
+        }
+        let size = RecordSetSize::of_all(&snapshot.entries);
+        if let Err(refusal) = self.admit(size, source_count, rules) {
             return RecordSetUpdateOutcome::Refused(BTreeSet::new(), refusal);
         }
         let mut changed = self.replace_sources(snapshot.entries);
@@ -137,13 +152,45 @@ impl RemoteRecordSet {
         }
     }
 
+    /// Takes the missing items from a snapshot of the same version, and returns the keys of their sources.
+    pub(super) fn add_items(&mut self, snapshot: RecordSetSnapshot) -> BTreeSet<u64> {
+        let mut changed = BTreeSet::new();
+        if snapshot.stamp != self.stamp || !self.lacks_items() {
+            return changed;
+        }
+        let mut entries = snapshot.entries;
+        entries.retain(|(key, source)| {
+            !source.lacks_item() && self.sources.get(key).is_some_and(SourceRecords::lacks_item)
+        });
+        let added = RecordSetSize::of_all(&entries);
+        let size = RecordSetSize {
+            items: self.size.items + added.items,
+            item_octets: self.size.item_octets + added.item_octets,
+            ..self.size
+        };
+        if !self.has_memory_for(size, self.sources.len()) {
+            return changed;
+        }
+
+        for (key, described) in entries {
+            if let Some(source) = self.sources.get_mut(&key) {
+                source.origin.item = described.origin.item;
+                source.encoded_item = described.encoded_item;
+                changed.insert(key);
+                self.snapshot = None;
+            }
+        }
+        self.size = size;
+        changed
+    }
+
     /// Discards the buffered deltas.
     pub(super) fn drop_buffered_deltas(&mut self) {
         self.buffered.clear();
     }
 
     /// Encodes the whole record set as a snapshot message.
-    pub(super) fn snapshot(&mut self, owner: &MemberId) -> Bytes {
+    pub(super) fn snapshot(&mut self, owner: &MemberId) -> EncodedRecordSet {
         let entries = self.sources.iter().map(|(key, source)| (*key, source));
         self.snapshot
             .get_or_insert_with(|| wire::snapshot(owner, self.stamp, self.complete, entries))
@@ -157,14 +204,9 @@ impl RemoteRecordSet {
         source_count: usize,
         rules: &ReplicationRules,
     ) -> Result<(), SetRefusal> {
-        let memory = |size: RecordSetSize, sources| {
-            SOURCE_BYTES * sources + RECORD_BYTES * size.records + 2 * size.octets
-        };
-        let held = memory(self.size, self.sources.len());
-        let growth = memory(size, source_count).saturating_sub(held);
         let why = if !size.is_within(RecordSetSize::allowed_by(rules)) {
             RecordRejection::TooManyRecords
-        } else if GrowthBudget::new(held).spend(growth).is_err() {
+        } else if !self.has_memory_for(size, source_count) {
             RecordRejection::NoMemory
         } else {
             return Ok(());
@@ -175,12 +217,20 @@ impl RemoteRecordSet {
         })
     }
 
+    fn has_memory_for(&self, size: RecordSetSize, source_count: usize) -> bool {
+        let held = estimate_memory(self.size, self.sources.len());
+        let growth = estimate_memory(size, source_count).saturating_sub(held);
+        GrowthBudget::new(held).spend(growth).is_ok()
+    }
+
     /// Replaces all sources, and returns the keys of those that were added, changed or removed.
     fn replace_sources(&mut self, sources: Vec<(u64, SourceRecords)>) -> BTreeSet<u64> {
         let mut before = std::mem::take(&mut self.sources);
         let mut changed = BTreeSet::new();
-        for (key, source) in sources {
-            if before.remove(&key).as_ref() != Some(&source) {
+        for (key, mut source) in sources {
+            let former = before.remove(&key);
+            keep_former_item(&mut source, former.as_ref());
+            if former.as_ref() != Some(&source) {
                 changed.insert(key);
             }
             self.sources.insert(key, source);
@@ -254,7 +304,7 @@ impl RemoteRecordSet {
         rules: &ReplicationRules,
         changed: &mut BTreeSet<u64>,
     ) -> Result<(), SetRefusal> {
-        let (key, source) = match op {
+        let (key, mut source) = match op {
             RecordSetChange::Put(key, source) => (key, Some(source)),
             RecordSetChange::Remove(key) => (key, None),
             RecordSetChange::Complete => {
@@ -268,11 +318,15 @@ impl RemoteRecordSet {
             .get(&key)
             .map(RecordSetSize::of)
             .unwrap_or_default();
-        let added = source.as_ref().map(RecordSetSize::of).unwrap_or_default();
-        let size = self.size - removed + added;
-        if source.is_some() {
+        let mut size = self.size - removed;
+        if let Some(source) = &mut source {
             let source_count = self.sources.len() + usize::from(!self.sources.contains_key(&key));
+            if !self.has_memory_for(size + RecordSetSize::of(source), source_count) {
+                source.drop_item();
+            }
+            size = size + RecordSetSize::of(source);
             self.admit(size, source_count, rules)?;
+            keep_former_item(source, self.sources.get(&key));
         }
 
         self.size = size;
@@ -282,5 +336,24 @@ impl RemoteRecordSet {
         };
         changed.insert(key);
         Ok(())
+    }
+}
+
+/// Estimates the memory of a set in bytes. An item's text is kept as it came, decoded, and in the cached
+/// snapshot.
+fn estimate_memory(size: RecordSetSize, source_count: usize) -> usize {
+    let records = SOURCE_BYTES * source_count + RECORD_BYTES * size.records + 2 * size.octets;
+    let items = ITEM_BYTES * size.items + 3 * size.item_octets;
+    records + items
+}
+
+/// Lets a source that came without its item keep the former one until the owner has sent it. Otherwise the
+/// rank of a site would change meanwhile.
+fn keep_former_item(source: &mut SourceRecords, former: Option<&SourceRecords>) {
+    if let Some(former) = former
+        && source.lacks_item()
+        && source.origin.title == former.origin.title
+    {
+        source.origin.item.clone_from(&former.origin.item);
     }
 }

@@ -11,6 +11,10 @@ pub(super) struct RecordSetSize {
     pub(super) records: usize,
     /// The wire size of the records.
     pub(super) octets: usize,
+    /// The number of sources that came with their item. No limit applies to it.
+    pub(super) items: usize,
+    /// The wire size of the items. No limit applies to it.
+    pub(super) item_octets: usize,
 }
 
 impl RecordSetSize {
@@ -18,13 +22,22 @@ impl RecordSetSize {
         Self {
             records: source.row_count(),
             octets: source.encoded_size(),
+            items: usize::from(!source.lacks_item()),
+            item_octets: source.encoded_item.len(),
         }
+    }
+
+    pub(super) fn of_all(entries: &[(u64, SourceRecords)]) -> Self {
+        entries
+            .iter()
+            .fold(Self::default(), |size, (_, source)| size + Self::of(source))
     }
 
     pub(super) fn allowed_by(rules: &ReplicationRules) -> Self {
         Self {
             records: rules.max_records,
             octets: rules.max_octets,
+            ..Self::default()
         }
     }
 
@@ -40,6 +53,8 @@ impl Add for RecordSetSize {
         Self {
             records: self.records + other.records,
             octets: self.octets + other.octets,
+            items: self.items + other.items,
+            item_octets: self.item_octets + other.item_octets,
         }
     }
 }
@@ -51,6 +66,8 @@ impl Sub for RecordSetSize {
         Self {
             records: self.records - other.records,
             octets: self.octets - other.octets,
+            items: self.items - other.items,
+            item_octets: self.item_octets - other.item_octets,
         }
     }
 }

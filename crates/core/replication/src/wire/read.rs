@@ -11,13 +11,14 @@ use portolan_table::{
 };
 use portolan_targets::{HealthBallot, MAX_VOTES};
 
+use super::item::MAX_ITEM;
 use super::write::rtype;
 use super::{
     AntiEntropyDigestEntry, ClusterMessage, DesiredRecordsMessage, DesiredRecordsRequest, Digest,
     HealthBallotMessage, HealthBallotPoll, HeldRecordSet, LeaveNotice, MAX_ENTRIES, MAX_EPOCH,
     MAX_ORIGIN, MAX_ROWS, MAX_VERSION, PROTOCOL, RecordSetChange, RecordSetDelta, RecordSetRequest,
     RecordSetSnapshot, RecordSetVersion, RestartNotice, SourceRecords, WireError, ZoneAnnouncement,
-    kind, op, ttl_field,
+    item, kind, op, ttl_field,
 };
 use crate::member::{MAX_NAME, MemberId, ShortMemberId};
 use crate::wire::ZoneVersion;
@@ -38,7 +39,7 @@ const MIN_VERSION: usize = 13;
 const MAX_ID: usize = MAX_NAME + 17;
 
 /// A cursor over the undecoded rest of a message.
-struct WireReader<'a> {
+pub(super) struct WireReader<'a> {
     rest: &'a [u8],
     /// The number of records that the message may still contain.
     rows_left: usize,
@@ -46,10 +47,7 @@ struct WireReader<'a> {
 
 impl ClusterMessage {
     pub(crate) fn decode(octets: &[u8]) -> Result<Self, WireError> {
-        let mut reader = WireReader {
-            rest: octets,
-            rows_left: MAX_ROWS,
-        };
+        let mut reader = WireReader::new(octets);
         if reader.read_octet()? != PROTOCOL {
             return Err(WireError::Protocol);
         }
@@ -66,6 +64,7 @@ impl ClusterMessage {
                 from: reader.read_member()?,
                 owner: reader.read_member()?,
                 have: reader.read_set_version()?,
+                needs_items: reader.read_flag().unwrap_or(false),
             }),
             kind::SNAPSHOT => Self::Snapshot(reader.read_snapshot()?),
             kind::BYE => Self::Bye(LeaveNotice {
@@ -82,10 +81,8 @@ impl ClusterMessage {
                 Self::DesiredSetRequest(reader.read_desired_set_request()?)
             }
             kind @ (kind::DESIRED_SET
-            | kind::DESIRED_SET_WITH_PROPERTIES
-            | kind::DESIRED_SET_WITH_PRIORITIES) => {
-                Self::DesiredSet(reader.read_desired_set(kind)?)
-            }
+            | kind::DESIRED_SET_WITHOUT_PRIORITIES
+            | kind::PLAIN_DESIRED_SET) => Self::DesiredSet(reader.read_desired_set(kind)?),
             kind::POLL => Self::Poll(reader.read_poll()?),
             kind::VOTES => Self::Votes(reader.read_votes()?),
             kind::HELD_SET => Self::HeldSet(reader.read_held_set()?),
@@ -115,10 +112,7 @@ pub fn fragment_fields(octets: &Bytes) -> Option<Bytes> {
 }
 
 fn fields_of_kind(kind: u8, octets: &Bytes) -> Option<Bytes> {
-    let mut reader = WireReader {
-        rest: octets.strip_prefix(&[PROTOCOL, kind])?,
-        rows_left: 0,
-    };
+    let mut reader = WireReader::new(octets.strip_prefix(&[PROTOCOL, kind])?);
     let length = reader.read_count(1, usize::MAX).ok()?;
     (length == reader.rest.len()).then(|| octets.slice_ref(reader.rest))
 }
@@ -126,10 +120,7 @@ fn fields_of_kind(kind: u8, octets: &Bytes) -> Option<Bytes> {
 /// Skips leading message parts whose kind this version does not know, and returns the rest, or
 /// `None` if nothing is left.
 pub fn skip_unknown_kinds(octets: &[u8]) -> Option<&[u8]> {
-    let mut reader = WireReader {
-        rest: octets,
-        rows_left: 0,
-    };
+    let mut reader = WireReader::new(octets);
     let mut rest = octets;
     while reader.skip_unknown().is_ok() {
         rest = reader.rest;
@@ -142,10 +133,17 @@ pub fn skip_unknown_kinds(octets: &[u8]) -> Option<&[u8]> {
 
 /// Returns whether a message of this kind is left to [`ClusterMessage::decode`].
 fn is_decoded_kind(kind: u8) -> bool {
-    matches!(kind, 0..=kind::DESIRED_SET_WITH_PROPERTIES | kind::HELD_SET..=kind::SHORT_DIGEST)
+    matches!(kind, 0..=kind::DESIRED_SET_WITHOUT_PRIORITIES | kind::HELD_SET..=kind::SHORT_DIGEST)
 }
 
 impl<'a> WireReader<'a> {
+    pub(super) fn new(octets: &'a [u8]) -> Self {
+        Self {
+            rest: octets,
+            rows_left: MAX_ROWS,
+        }
+    }
+
     fn take(&mut self, count: usize) -> Result<&'a [u8], WireError> {
         let (taken, rest) = self
             .rest
@@ -172,12 +170,17 @@ impl<'a> WireReader<'a> {
         if is_decoded_kind(self.read_octet()?) {
             return Err(WireError::Kind);
         }
+        self.read_octets().map(drop)
+    }
+
+    /// Reads octets that are prefixed with their length.
+    pub(super) fn read_octets(&mut self) -> Result<&'a [u8], WireError> {
         let length = self.read_count(1, usize::MAX)?;
-        self.take(length).map(drop)
+        self.take(length)
     }
 
     /// Reads a varint.
-    fn read_number(&mut self) -> Result<u64, WireError> {
+    pub(super) fn read_number(&mut self) -> Result<u64, WireError> {
         let mut number = 0u64;
         for shift in (0..64).step_by(7) {
             let octet = self.read_octet()?;
@@ -265,8 +268,7 @@ impl<'a> WireReader<'a> {
         let field = u32::try_from(self.read_number()?).map_err(|_| WireError::Number)?;
         let (ttl, state) = ttl_field::decode(field);
         let Some(rdata) = self.read_rdata(rtype)? else {
-            let length = self.read_count(1, usize::MAX)?;
-            self.take(length)?;
+            self.read_octets()?;
             return Ok(None);
         };
         Ok(Some(RecordRow {
@@ -310,6 +312,21 @@ impl<'a> WireReader<'a> {
         Ok(source)
     }
 
+    /// Reads the field with the item of each source, which a message need not have. The records are valid
+    /// without it, so no fault in it is an error.
+    fn read_items<'s>(&mut self, sources: impl Iterator<Item = &'s mut SourceRecords>) {
+        let mut items = Self::new(self.read_octets().unwrap_or_default());
+        for source in sources {
+            let Ok(octets) = items.read_octets() else {
+                return;
+            };
+            if octets.len() <= MAX_ITEM {
+                source.origin.item = item::decode(octets).ok().map(Arc::new);
+                source.encoded_item = octets.into();
+            }
+        }
+    }
+
     fn read_op(&mut self) -> Result<RecordSetChange, WireError> {
         match self.read_octet()? {
             op::PUT => Ok(RecordSetChange::Put(
@@ -334,6 +351,7 @@ impl<'a> WireReader<'a> {
         for _ in 0..count {
             ops.push(self.read_op()?);
         }
+        self.read_items(ops.iter_mut().filter_map(RecordSetChange::source_mut));
         Ok(RecordSetDelta {
             owner,
             epoch,
@@ -463,11 +481,11 @@ impl<'a> WireReader<'a> {
                 _ => return Err(WireError::Number),
             },
             provider_specific: match kind {
-                kind::DESIRED_SET => None,
+                kind::PLAIN_DESIRED_SET => None,
                 _ => self.read_properties()?,
             },
             priority: match kind {
-                kind::DESIRED_SET_WITH_PRIORITIES => self.read_priority()?,
+                kind::DESIRED_SET => self.read_priority()?,
                 _ => RecordPriority::Active,
             },
         })
@@ -574,6 +592,7 @@ impl<'a> WireReader<'a> {
             }
             entries.push((key, self.read_source_records()?));
         }
+        self.read_items(entries.iter_mut().map(|(_, source)| source));
         Ok(RecordSetSnapshot {
             owner,
             stamp,

@@ -1,12 +1,16 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use portolan_proto::Rdata;
+use portolan_table::{ItemFacts, ItemLink, ItemPlace, ItemState, OriginItem, PageUrl, SitePort};
 use proptest::collection::vec;
 use proptest::prelude::*;
 
 use super::*;
 
 mod encodings;
+
+/// The pattern of a generated title or name.
+const TEXT: &str = "[a-zé ]{0,20}";
 
 proptest! {
     #[test]
@@ -23,17 +27,24 @@ proptest! {
 
     #[test]
     fn truncated_messages_are_errors(message in messages(), end in any::<prop::sample::Index>()) {
-        let octets = message.encode();
+        let octets = without_items(message).encode();
         prop_assert!(ClusterMessage::decode(&octets[..end.index(octets.len())]).is_err());
+    }
+
+    #[test]
+    fn faulty_items_spoil_no_record(set in record_set(), field in vec(any::<u8>(), 0..60)) {
+        let message = without_items(ClusterMessage::Snapshot(set));
+        let length = u8::try_from(field.len()).unwrap();
+        let octets = [&message.encode()[..], &[length], &field].concat();
+        prop_assert_eq!(ClusterMessage::decode(&octets).map(without_items), Ok(message));
     }
 
     #[test]
     fn changes_are_packed_in_order_within_the_size_limit(ops in vec(op(), 1..80)) {
         let owner = MemberId::new("node", 7);
-        let encoded: Vec<Vec<u8>> = ops.iter().map(RecordSetChange::encode).collect();
         let deltas = RecordSetDeltaPacker { owner: &owner, epoch: 3, max_size: 1_250 };
-        let Some(messages) = deltas.pack(10, &encoded) else {
-            prop_assert!(encoded.iter().any(|op| op.len() > 1_100));
+        let Some(messages) = deltas.pack(10, &ops) else {
+            prop_assert!(ops.iter().any(|op| op.encode().len() > 1_100));
             return Ok(());
         };
         let mut unpacked = Vec::new();
@@ -139,6 +150,39 @@ fn the_size_estimate_of_a_source_is_a_tight_upper_bound() {
     }
 }
 
+/// Returns a message as a member of release 0.3.0 reads it, and passes it on.
+pub(crate) fn without_items(mut message: ClusterMessage) -> ClusterMessage {
+    match &mut message {
+        ClusterMessage::Delta(delta) => {
+            for source in delta.ops.iter_mut().filter_map(RecordSetChange::source_mut) {
+                source.drop_item();
+            }
+        }
+        ClusterMessage::Snapshot(set) | ClusterMessage::HeldSet(HeldRecordSet { set, .. }) => {
+            for (_, source) in &mut set.entries {
+                source.drop_item();
+            }
+        }
+        ClusterMessage::Pull(pull) => pull.needs_items = false,
+        _ => {}
+    }
+    message
+}
+
+/// Returns the description of a source whose item has this name, and no other facts.
+pub(crate) fn origin(title: &str, name: &str) -> SourceOrigin {
+    let item = OriginItem {
+        kind: "container".into(),
+        id: "".into(),
+        name: name.into(),
+        facts: ItemFacts::default(),
+    };
+    SourceOrigin {
+        title: title.into(),
+        item: Some(Arc::new(item)),
+    }
+}
+
 /// Generates arbitrary octets, including slightly corrupted messages.
 fn any_octets() -> impl Strategy<Value = Vec<u8>> {
     let mutated = (
@@ -195,9 +239,16 @@ pub(crate) fn messages() -> impl Strategy<Value = ClusterMessage> {
             })
         },
     );
-    let pull = (member(), member(), set_version()).prop_map(|(from, owner, have)| {
-        ClusterMessage::Pull(RecordSetRequest { from, owner, have })
-    });
+    let pull = (member(), member(), set_version(), any::<bool>()).prop_map(
+        |(from, owner, have, needs_items)| {
+            ClusterMessage::Pull(RecordSetRequest {
+                from,
+                owner,
+                have,
+                needs_items,
+            })
+        },
+    );
     let snapshot = record_set().prop_map(ClusterMessage::Snapshot);
     let held = (any::<(IpAddr, u16, bool, u64)>(), record_set()).prop_map(
         |((ip, port, has_left, remaining_ms), set)| {
@@ -261,8 +312,38 @@ fn op() -> impl Strategy<Value = RecordSetChange> {
 }
 
 fn source_records() -> impl Strategy<Value = SourceRecords> {
-    ("[a-zé ]{0,20}", vec(row(), 1..4))
-        .prop_map(|(origin, rows)| SourceRecords::new(SourceOrigin::titled(&origin), rows))
+    let item = prop::option::of(item().prop_map(Arc::new));
+    (TEXT, item, vec(row(), 1..4)).prop_map(|(title, item, rows)| {
+        let title = title.into();
+        SourceRecords::new(SourceOrigin { title, item }, rows)
+    })
+}
+
+fn item() -> impl Strategy<Value = OriginItem> {
+    let place =
+        ("/[a-zé]{0,20}", prop::option::of(1..=u32::MAX)).prop_map(|(name, line)| ItemPlace {
+            name: name.into(),
+            line,
+        });
+    let link = prop_oneof![
+        any::<(u16, bool)>()
+            .prop_map(|(number, is_https)| ItemLink::Site(SitePort { number, is_https })),
+        "https://[a-z]{1,20}".prop_map(|url| ItemLink::Page(PageUrl::new(&url).unwrap())),
+    ];
+    let state = prop::sample::select(vec![
+        ItemState::Running,
+        ItemState::Unhealthy,
+        ItemState::Restarting,
+        ItemState::Stopped,
+    ]);
+    let facts = (prop::option::of(place), prop::option::of(link), state)
+        .prop_map(|(place, link, state)| ItemFacts { place, link, state });
+    (TEXT, TEXT, TEXT, facts).prop_map(|(kind, id, name, facts)| OriginItem {
+        kind: kind.into(),
+        id: id.into(),
+        name: name.into(),
+        facts,
+    })
 }
 
 fn row() -> impl Strategy<Value = RecordRow> {

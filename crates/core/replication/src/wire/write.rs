@@ -31,6 +31,13 @@ pub(crate) struct RecordSetDeltaPacker<'a> {
     pub(crate) max_size: usize,
 }
 
+/// A message with a whole record set, in two forms.
+#[derive(Clone, Debug)]
+pub(crate) struct EncodedRecordSet {
+    pub(crate) with_items: Bytes,
+    pub(crate) without_items: Bytes,
+}
+
 /// Packs entries into one digest message of limited size.
 #[derive(Debug)]
 pub(crate) struct AntiEntropyDigestBuilder {
@@ -49,8 +56,9 @@ impl ClusterMessage {
     pub(crate) fn encode(&self) -> Bytes {
         let out = match self {
             Self::Delta(delta) => {
-                let ops: Vec<Vec<u8>> = delta.ops.iter().map(RecordSetChange::encode).collect();
-                write_delta(&delta.owner, delta.epoch, delta.first, &ops)
+                let mut out = write_delta(&delta.owner, delta.epoch, delta.first, &delta.ops);
+                write_items_of_changes(&mut out, &delta.ops);
+                out
             }
             Self::Digest(digest) => {
                 let mut builder =
@@ -74,11 +82,14 @@ impl ClusterMessage {
                 write_member(&mut out, &pull.from);
                 write_member(&mut out, &pull.owner);
                 write_set_version(&mut out, pull.have);
+                if pull.needs_items {
+                    out.push(1);
+                }
                 out
             }
             Self::Snapshot(set) => {
                 let entries = set.entries.iter().map(|(key, source)| (*key, source));
-                return snapshot(&set.owner, set.stamp, set.complete, entries);
+                return snapshot(&set.owner, set.stamp, set.complete, entries).with_items;
             }
             Self::Bye(bye) => {
                 let mut out = start_message(kind::BYE);
@@ -109,7 +120,7 @@ impl ClusterMessage {
                 with_length(kind::POLL, &fields)
             }
             Self::Votes(votes) => write_votes(votes),
-            Self::HeldSet(held) => write_held_set(held),
+            Self::HeldSet(held) => return held.encode().with_items,
         };
         out.into()
     }
@@ -135,10 +146,10 @@ impl RecordSetChange {
 }
 
 impl RecordSetDeltaPacker<'_> {
-    /// Packs encoded changes into messages, starting at version `first`. Returns `None` if a single
-    /// change does not fit into a message.
-    pub(crate) fn pack(&self, first: u64, ops: &[Vec<u8>]) -> Option<Vec<Bytes>> {
-        // Upper bound for the header: the id with its length, the kind, the protocol and three
+    /// Packs changes into messages, starting at version `first`. Returns `None` if a single change
+    /// does not fit into a message even without its item.
+    pub(crate) fn pack(&self, first: u64, ops: &[RecordSetChange]) -> Option<Vec<Bytes>> {
+        // Upper bound for the header: the id with its length, the kind, the protocol and four
         // numbers.
         let head = self.owner.as_str().len() + 32;
         let room = self.max_size.checked_sub(head)?;
@@ -147,13 +158,16 @@ impl RecordSetDeltaPacker<'_> {
         while packed < ops.len() {
             let unpacked = ops.get(packed..).unwrap_or_default();
             let count = count_ops_that_fit(unpacked, room);
-            if count == 0 {
+            let part = unpacked.get(..count.max(1)).unwrap_or_default();
+            let version = first + u64::try_from(packed).unwrap_or(u64::MAX);
+            let mut message = write_delta(self.owner, self.epoch, version, part);
+            if count > 0 {
+                write_items_of_changes(&mut message, part);
+            } else if message.len() > self.max_size {
                 return None;
             }
-            let part = unpacked.get(..count).unwrap_or_default();
-            let version = first + u64::try_from(packed).unwrap_or(u64::MAX);
-            messages.push(write_delta(self.owner, self.epoch, version, part).into());
-            packed += count;
+            messages.push(message.into());
+            packed += part.len();
         }
         Some(messages)
     }
@@ -164,11 +178,15 @@ impl RecordSetDeltaPacker<'_> {
     }
 }
 
-/// Returns how many of the first `ops` fit into `room` octets together.
-fn count_ops_that_fit(ops: &[Vec<u8>], room: usize) -> usize {
+/// Returns how many of the first `ops` fit into `room` octets together, with their items.
+fn count_ops_that_fit(ops: &[RecordSetChange], room: usize) -> usize {
     let mut used = 0;
     for (index, op) in ops.iter().enumerate() {
-        used += op.len();
+        // The length of an item takes up to two octets.
+        let item_size = op
+            .source()
+            .map_or(0, |source| 2 + source.encoded_item.len());
+        used += op.encode().len() + item_size;
         if used > room {
             return index;
         }
@@ -242,11 +260,17 @@ pub(crate) fn snapshot<'a>(
     owner: &MemberId,
     stamp: RecordSetVersion,
     complete: bool,
-    entries: impl ExactSizeIterator<Item = (u64, &'a SourceRecords)>,
-) -> Bytes {
+    entries: impl ExactSizeIterator<Item = (u64, &'a SourceRecords)> + Clone,
+) -> EncodedRecordSet {
     let mut out = start_message(kind::SNAPSHOT);
-    write_snapshot(&mut out, owner, stamp, complete, entries);
-    out.into()
+    write_snapshot(&mut out, owner, stamp, complete, entries.clone());
+    let items_start = out.len();
+    write_items(&mut out, entries.map(|(_, source)| source));
+    let with_items = Bytes::from(out);
+    EncodedRecordSet {
+        without_items: with_items.slice(..items_start),
+        with_items,
+    }
 }
 
 fn write_snapshot<'a>(
@@ -290,19 +314,27 @@ fn write_votes(votes: &HealthBallotMessage) -> Vec<u8> {
     with_length(kind::VOTES, &fields)
 }
 
-fn write_held_set(held: &HeldRecordSet) -> Vec<u8> {
-    let mut fields = vec![u8::from(held.address.is_ipv6())];
-    match held.address.ip() {
-        IpAddr::V4(ip) => fields.extend(ip.octets()),
-        IpAddr::V6(ip) => fields.extend(ip.octets()),
+impl HeldRecordSet {
+    pub(crate) fn encode(&self) -> EncodedRecordSet {
+        let mut fields = vec![u8::from(self.address.is_ipv6())];
+        match self.address.ip() {
+            IpAddr::V4(ip) => fields.extend(ip.octets()),
+            IpAddr::V6(ip) => fields.extend(ip.octets()),
+        }
+        fields.extend(self.address.port().to_be_bytes());
+        fields.push(self.has_left.into());
+        write_number(&mut fields, self.remaining_ms);
+        let set = &self.set;
+        let entries = set.entries.iter().map(|(key, source)| (*key, source));
+        write_snapshot(&mut fields, &set.owner, set.stamp, set.complete, entries);
+        let without_items = with_length(kind::HELD_SET, &fields).into();
+
+        write_items(&mut fields, set.entries.iter().map(|(_, source)| source));
+        EncodedRecordSet {
+            with_items: with_length(kind::HELD_SET, &fields).into(),
+            without_items,
+        }
     }
-    fields.extend(held.address.port().to_be_bytes());
-    fields.push(held.has_left.into());
-    write_number(&mut fields, held.remaining_ms);
-    let set = &held.set;
-    let entries = set.entries.iter().map(|(key, source)| (*key, source));
-    write_snapshot(&mut fields, &set.owner, set.stamp, set.complete, entries);
-    with_length(kind::HELD_SET, &fields)
 }
 
 /// Starts a message with the protocol version and `kind`.
@@ -310,20 +342,36 @@ fn start_message(kind: u8) -> Vec<u8> {
     vec![PROTOCOL, kind]
 }
 
-fn write_delta(owner: &MemberId, epoch: u64, first: u64, ops: &[Vec<u8>]) -> Vec<u8> {
+fn write_delta(owner: &MemberId, epoch: u64, first: u64, ops: &[RecordSetChange]) -> Vec<u8> {
     let mut out = start_message(kind::DELTA);
     write_member(&mut out, owner);
     write_number(&mut out, epoch);
     write_number(&mut out, first);
     write_count(&mut out, ops.len());
     for op in ops {
-        out.extend_from_slice(op);
+        out.extend(op.encode());
     }
     out
 }
 
+fn write_items_of_changes(out: &mut Vec<u8>, ops: &[RecordSetChange]) {
+    write_items(out, ops.iter().filter_map(RecordSetChange::source));
+}
+
+/// Writes the field with the item of each source, unless none has one.
+fn write_items<'a>(out: &mut Vec<u8>, sources: impl Iterator<Item = &'a SourceRecords> + Clone) {
+    if sources.clone().all(SourceRecords::lacks_item) {
+        return;
+    }
+    let mut field = Vec::new();
+    for source in sources {
+        write_octets(&mut field, &source.encoded_item);
+    }
+    write_octets(out, &field);
+}
+
 /// Writes a varint.
-fn write_number(out: &mut Vec<u8>, number: u64) {
+pub(super) fn write_number(out: &mut Vec<u8>, number: u64) {
     let mut rest = number;
     while rest >= 0x80 {
         out.push((rest & 0x7f) as u8 | 0x80);
@@ -336,9 +384,14 @@ fn write_count(out: &mut Vec<u8>, count: usize) {
     write_number(out, u64::try_from(count).unwrap_or(u64::MAX));
 }
 
-fn write_text(out: &mut Vec<u8>, text: &str) {
-    write_count(out, text.len());
-    out.extend_from_slice(text.as_bytes());
+/// Writes octets, prefixed with their length.
+pub(super) fn write_octets(out: &mut Vec<u8>, octets: &[u8]) {
+    write_count(out, octets.len());
+    out.extend_from_slice(octets);
+}
+
+pub(super) fn write_text(out: &mut Vec<u8>, text: &str) {
+    write_octets(out, text.as_bytes());
 }
 
 fn write_member(out: &mut Vec<u8>, member: &MemberId) {
@@ -390,13 +443,11 @@ pub fn fragment(fields: &[u8]) -> Bytes {
 /// Encodes a message of a kind whose fields are prefixed with their length.
 fn with_length(kind: u8, fields: &[u8]) -> Vec<u8> {
     let mut out = start_message(kind);
-    write_count(&mut out, fields.len());
-    out.extend_from_slice(fields);
+    write_octets(&mut out, fields);
     out
 }
 
 fn write_desired_set(desired_set: &DesiredRecordsMessage) -> Vec<u8> {
-    let kind = desired_set.kind();
     let mut out = Vec::new();
     write_member(&mut out, &desired_set.from);
     write_number(&mut out, desired_set.version);
@@ -418,15 +469,9 @@ fn write_desired_set(desired_set: &DesiredRecordsMessage) -> Vec<u8> {
         write_count(&mut out, records.len());
         for record in records.iter() {
             write_desired_record(&mut out, record);
-            if kind != kind::DESIRED_SET {
-                write_properties(&mut out, record);
-            }
-            if kind == kind::DESIRED_SET_WITH_PRIORITIES {
-                out.push(record.priority as u8);
-            }
         }
     }
-    with_length(kind, &out)
+    with_length(kind::DESIRED_SET, &out)
 }
 
 fn write_properties(out: &mut Vec<u8>, record: &DesiredRecord) {
@@ -458,6 +503,8 @@ fn write_desired_record(out: &mut Vec<u8>, record: &DesiredRecord) {
         PublishPrecedence::Explicit => 1,
         PublishPrecedence::Derived => 2,
     });
+    write_properties(out, record);
+    out.push(record.priority as u8);
 }
 
 /// Writes a string, truncated to the `MAX_ORIGIN` octets that receivers accept.

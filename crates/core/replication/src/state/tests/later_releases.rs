@@ -53,6 +53,7 @@ fn a_record_of_an_unknown_type_is_not_served_but_stays_in_the_set_that_others_fe
         from,
         owner: a,
         have: RecordSetVersion::default(),
+        needs_items: false,
     }));
     assert_eq!(response.sends[0].octets, set([ADDRESS, TXT]));
 }

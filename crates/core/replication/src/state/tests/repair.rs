@@ -154,6 +154,7 @@ fn pull_is_answered_by_any_member_with_a_newer_copy() {
             from: from.clone(),
             owner: owner.clone(),
             have: RecordSetVersion { epoch: 1, version },
+            needs_items: false,
         })
     };
     let b = id("b", 1);
@@ -297,6 +298,7 @@ fn pull_responses_are_rate_limited_per_member() {
             epoch: 0,
             version: 0,
         },
+        needs_items: false,
     });
     let request = |fixture: &mut ReplicationFixture, times: usize| {
         let mut octets = 0;
@@ -336,6 +338,7 @@ fn pull_responses_are_rate_limited_per_member() {
             epoch: 0,
             version: 0,
         },
+        needs_items: false,
     });
     assert_eq!(fixture.receive(&pull).sends.len(), 1);
 }

@@ -256,6 +256,7 @@ fn invalid_rows_are_skipped_individually_and_kept_for_other_members() {
         from: b,
         owner: a,
         have: RecordSetVersion::default(),
+        needs_items: false,
     };
     assert_eq!(
         sent(&fixture.receive(&ClusterMessage::Pull(pull))),

@@ -1,9 +1,10 @@
-//! The exact octets of each message, as release 0.2.0 writes and reads them.
+//! The exact octets of each message, which release 0.3.0 reads too.
 //!
 //! A change that fails one of these tests breaks the rolling upgrade.
 
 use portolan_table::{
-    Annotation, DesiredRecord, HoldReason, PublishPrecedence, RecordSource, SourceOrigin,
+    Annotation, DesiredRecord, HoldReason, PublishPrecedence, RecordPriority, RecordSource,
+    SourceOrigin,
 };
 
 use super::*;
@@ -75,8 +76,18 @@ fn record_sets_and_their_requests_keep_their_encoding() {
         from: a(),
         owner: b(),
         have: STAMP,
+        needs_items: false,
     };
-    assert_encoding(&ClusterMessage::Pull(pull), 3, &[A, B, STAMP_OCTETS]);
+    assert_encoding(
+        &ClusterMessage::Pull(pull.clone()),
+        3,
+        &[A, B, STAMP_OCTETS],
+    );
+    let for_items = ClusterMessage::Pull(RecordSetRequest {
+        needs_items: true,
+        ..pull
+    });
+    assert_encoding(&for_items, 3, &[A, B, STAMP_OCTETS, &[1]]);
 
     let set = RecordSetSnapshot {
         owner: a(),
@@ -85,6 +96,54 @@ fn record_sets_and_their_requests_keep_their_encoding() {
         entries: vec![(7, source())],
     };
     let set_octets = [A, STAMP_OCTETS, &[1, 1, 7], SOURCE_OCTETS].concat();
+    assert_encoding(&ClusterMessage::Snapshot(set.clone()), 4, &[&set_octets]);
+
+    let held = HeldRecordSet {
+        address: "192.0.2.1:7946".parse().unwrap(),
+        has_left: true,
+        remaining_ms: 100,
+        set,
+    };
+    let fields = [&[0, 192, 0, 2, 1, 0x1f, 0x0a][..], &[1, 100], &set_octets];
+    assert_encoding(&ClusterMessage::HeldSet(held), 15, &fields);
+}
+
+#[test]
+fn items_follow_the_last_field_in_the_order_of_their_sources() {
+    const ITEMS: &[u8] = b"\x2e\
+        \x11\x04site\0\x01w\0\x02/f\x0c\x03\x02\x01\xbb\
+        \0\
+        \x1a\x05guest\x03104\x01v\x03\x01n\0\x09\x03http://n";
+    // Each source has an empty title and one record.
+    const SOURCE: &[u8] = b"\0\x01\x01w\0\x05\x3c\0";
+    let sources = described_sources();
+
+    let mut ops: Vec<_> = (1..)
+        .zip(sources.clone())
+        .map(|(key, source)| RecordSetChange::Put(key, source))
+        .collect();
+    ops.insert(1, RecordSetChange::Remove(8));
+    let delta = RecordSetDelta {
+        owner: a(),
+        epoch: 1,
+        first: 300,
+        ops,
+    };
+    let ops = [&[4, 1, 1], SOURCE, &[2, 8, 1, 2], SOURCE, &[1, 3], SOURCE].concat();
+    assert_encoding(
+        &ClusterMessage::Delta(delta),
+        1,
+        &[A, STAMP_OCTETS, &ops, ITEMS],
+    );
+
+    let set = RecordSetSnapshot {
+        owner: a(),
+        stamp: STAMP,
+        complete: true,
+        entries: (1..).zip(sources).collect(),
+    };
+    let entries = [&[3, 1], SOURCE, &[2], SOURCE, &[3], SOURCE].concat();
+    let set_octets = [A, STAMP_OCTETS, &[1], &entries, ITEMS].concat();
     assert_encoding(&ClusterMessage::Snapshot(set.clone()), 4, &[&set_octets]);
 
     let held = HeldRecordSet {
@@ -150,15 +209,22 @@ fn votes_keep_their_encoding() {
 }
 
 #[test]
-fn records_to_publish_keep_their_encoding_and_have_the_lowest_kind_that_carries_them() {
+fn records_to_publish_keep_their_encoding_and_are_also_read_from_the_kinds_of_release_0_3() {
     let request = DesiredRecordsRequest { from: a(), have: 4 };
     assert_encoding(&ClusterMessage::DesiredSetRequest(request), 8, &[A, &[4]]);
 
     let properties = Some(Arc::new([("k".into(), "v".into())].into()));
     for (provider_specific, priority, kind, ending) in [
-        (None, RecordPriority::Active, 9, &b""[..]),
-        (properties, RecordPriority::Active, 12, b"\x01\x01k\x01v"),
+        (None, RecordPriority::Active, 16, &b"\0\0"[..]),
         (None, RecordPriority::Standby, 16, &[0, 4]),
+        (
+            properties.clone(),
+            RecordPriority::Active,
+            16,
+            b"\x01\x01k\x01v\0",
+        ),
+        (None, RecordPriority::Active, 9, b""),
+        (properties, RecordPriority::Active, 12, b"\x01\x01k\x01v"),
     ] {
         let record = DesiredRecord {
             name: "w".parse().unwrap(),
@@ -186,7 +252,15 @@ fn records_to_publish_keep_their_encoding_and_have_the_lowest_kind_that_carries_
         let wanted = b"\x01\x03web\x01\x01w\0\x01\x01\xc0\0\x02\x01\
             \x01\0\0\0\x3c\x01\0\x01\x03far\x01";
         let fields = [A, &[4, 1, 1], B, &[1, 7, 1], wanted, ending];
-        assert_encoding(&ClusterMessage::DesiredSet(set), kind, &fields);
+        let message = ClusterMessage::DesiredSet(set);
+        if kind == 16 {
+            assert_encoding(&message, kind, &fields);
+        } else {
+            assert_eq!(
+                ClusterMessage::decode(&frame(kind, fields.concat())),
+                Ok(message)
+            );
+        }
     }
 }
 
@@ -224,6 +298,48 @@ fn source() -> SourceRecords {
         address.held(HoldReason::SourceAway),
     ];
     SourceRecords::new(SourceOrigin::titled("web"), rows)
+}
+
+/// Returns a site, a source without an item, and a stopped guest with a page.
+fn described_sources() -> [SourceRecords; 3] {
+    let place = |name: &str, line| {
+        Some(ItemPlace {
+            name: name.into(),
+            line,
+        })
+    };
+    let port = SitePort {
+        number: 443,
+        is_https: true,
+    };
+    let site = OriginItem {
+        kind: "site".into(),
+        id: "".into(),
+        name: "w".into(),
+        facts: ItemFacts {
+            place: place("/f", Some(12)),
+            link: Some(ItemLink::Site(port)),
+            state: ItemState::Running,
+        },
+    };
+    let guest = OriginItem {
+        kind: "guest".into(),
+        id: "104".into(),
+        name: "v".into(),
+        facts: ItemFacts {
+            place: place("n", None),
+            link: PageUrl::new("http://n").map(ItemLink::Page),
+            state: ItemState::Stopped,
+        },
+    };
+    let row = RecordRow::new("w".parse().unwrap(), Rdata::Cname(".".parse().unwrap()), 60);
+    [Some(site), None, Some(guest)].map(|item| {
+        let origin = SourceOrigin {
+            title: "".into(),
+            item: item.map(Arc::new),
+        };
+        SourceRecords::new(origin, vec![row.clone()])
+    })
 }
 
 fn a() -> MemberId {

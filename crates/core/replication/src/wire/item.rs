@@ -1,0 +1,214 @@
+//! The typed description of a source, which follows the last field of a message with records.
+//!
+//! An item has its kind, ID and name, its state, its place with the line, and its link. A fact that a receiver
+//! cannot read is left out, and so are the octets after the link.
+
+use portolan_table::{ItemFacts, ItemLink, ItemPlace, ItemState, OriginItem, PageUrl, SitePort};
+
+use super::WireError;
+use super::read::WireReader;
+use super::write::{write_number, write_octets, write_text};
+
+/// The maximum size of an encoded item, including the fields of later releases.
+pub(super) const MAX_ITEM: usize = 4_096;
+
+/// The maximum length of a kind or an ID, in octets.
+const MAX_WORD: usize = 128;
+
+/// The maximum length of a name or a place, in octets. Either can be a path.
+const MAX_PATH: usize = 1_024;
+
+/// The first octet of a link.
+mod link {
+    pub(super) const HTTP_SITE: u8 = 1;
+    pub(super) const HTTPS_SITE: u8 = 2;
+    pub(super) const PAGE: u8 = 3;
+}
+
+pub(super) fn encode(item: &OriginItem) -> Box<[u8]> {
+    let mut out = Vec::new();
+    write_text(&mut out, end_of(&item.kind, MAX_WORD));
+    write_text(&mut out, end_of(&item.id, MAX_WORD));
+    write_text(&mut out, end_of(&item.name, MAX_PATH));
+    out.push(match item.facts.state {
+        ItemState::Running => 0,
+        ItemState::Unhealthy => 1,
+        ItemState::Restarting => 2,
+        ItemState::Stopped => 3,
+    });
+
+    let place = item.facts.place.as_ref();
+    let place_name = place.map_or("", |place| &place.name);
+    let line = place.and_then(|place| place.line).unwrap_or(0);
+    write_text(&mut out, end_of(place_name, MAX_PATH));
+    write_number(&mut out, line.into());
+
+    let link = item.facts.link.as_ref().map(encode_link);
+    write_octets(&mut out, &link.unwrap_or_default());
+    out.into()
+}
+
+pub(super) fn decode(octets: &[u8]) -> Result<OriginItem, WireError> {
+    let mut reader = WireReader::new(octets);
+    let kind = read_printable(&mut reader, MAX_WORD)?;
+    let id = read_printable(&mut reader, MAX_WORD)?;
+    let name = read_printable(&mut reader, MAX_PATH)?;
+    let state = match reader.read_number()? {
+        1 => ItemState::Unhealthy,
+        2 => ItemState::Restarting,
+        3 => ItemState::Stopped,
+        _ => ItemState::Running,
+    };
+
+    let place_name = read_printable(&mut reader, MAX_PATH)?;
+    let line = u32::try_from(reader.read_number()?).unwrap_or(0);
+    let place = (!place_name.is_empty()).then(|| ItemPlace {
+        name: place_name.into(),
+        line: (line != 0).then_some(line),
+    });
+
+    let link = decode_link(reader.read_octets()?);
+    Ok(OriginItem {
+        kind,
+        id,
+        name,
+        facts: ItemFacts { place, link, state },
+    })
+}
+
+fn encode_link(link: &ItemLink) -> Vec<u8> {
+    match link {
+        ItemLink::Site(port) => {
+            let code = if port.is_https {
+                link::HTTPS_SITE
+            } else {
+                link::HTTP_SITE
+            };
+            [&[code][..], &port.number.to_be_bytes()].concat()
+        }
+        ItemLink::Page(url) => [&[link::PAGE], url.as_str().as_bytes()].concat(),
+    }
+}
+
+fn decode_link(octets: &[u8]) -> Option<ItemLink> {
+    match *octets {
+        [code @ (link::HTTP_SITE | link::HTTPS_SITE), high, low, ..] => {
+            Some(ItemLink::Site(SitePort {
+                number: u16::from_be_bytes([high, low]),
+                is_https: code == link::HTTPS_SITE,
+            }))
+        }
+        [link::PAGE, ref url @ ..] => PageUrl::new(str::from_utf8(url).ok()?).map(ItemLink::Page),
+        _ => None,
+    }
+}
+
+/// Reads a text, with a replacement for each control character and each octet that is not UTF-8.
+fn read_printable(reader: &mut WireReader<'_>, max: usize) -> Result<Box<str>, WireError> {
+    let text = String::from_utf8_lossy(reader.read_octets()?).replace(char::is_control, "\u{fffd}");
+    Ok(end_of(&text, max).into())
+}
+
+/// Returns at most `max` octets of a text. The end of a path says more than its start.
+fn end_of(text: &str, max: usize) -> &str {
+    let start = text.ceil_char_boundary(text.len().saturating_sub(max));
+    text.split_at(start).1
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_long_path_keeps_its_end_its_line_and_its_link() {
+        for (folders, length) in [(100, 506), (1_000, MAX_PATH)] {
+            let mut item = site();
+            let path = format!("{}/sites", "/long".repeat(folders));
+            item.facts.place.as_mut().unwrap().name = path.as_str().into();
+
+            let facts = decode(&encode(&item)).unwrap().facts;
+            let place = facts.place.unwrap();
+            assert!(path.ends_with(&*place.name));
+            assert_eq!(place.name.len(), length);
+            assert_eq!(place.line, Some(12));
+            assert_eq!(facts.link, item.facts.link);
+        }
+    }
+
+    #[test]
+    fn the_largest_item_leaves_room_for_later_fields() {
+        let long = "é".repeat(MAX_ITEM);
+        let url = format!("{:a<1$}", "http://", PageUrl::MAX_LENGTH);
+        let place = ItemPlace {
+            name: long.as_str().into(),
+            line: Some(u32::MAX),
+        };
+        let item = OriginItem {
+            kind: long.as_str().into(),
+            id: long.as_str().into(),
+            name: long.as_str().into(),
+            facts: ItemFacts {
+                place: Some(place),
+                link: Some(ItemLink::Page(PageUrl::new(&url).unwrap())),
+                state: ItemState::Stopped,
+            },
+        };
+        assert!(encode(&item).len() + 1_000 < MAX_ITEM);
+    }
+
+    #[test]
+    fn a_link_that_is_invalid_or_unknown_is_left_out() {
+        let mut expected = site();
+        expected.facts.link = None;
+        for link in [
+            &b"\x0d\x03javascript:x"[..],
+            b"\x02\x03\xff",
+            b"\x02\x02\x01",
+            b"\x01\x63",
+        ] {
+            let octets = [b"\x04site\0\x01w\x01\x02/f\x0c", link].concat();
+            assert_eq!(decode(&octets).as_ref(), Ok(&expected), "{link:?}");
+        }
+    }
+
+    #[test]
+    fn the_state_and_the_fields_of_a_later_release_are_skipped() {
+        let mut expected = site();
+        expected.facts.state = ItemState::Running;
+        let octets = b"\x04site\0\x01w\x63\x02/f\x0c\x03\x02\x01\xbb\x03new";
+        assert_eq!(decode(octets), Ok(expected));
+    }
+
+    #[test]
+    fn received_texts_are_printable_and_limited() {
+        let mut octets = Vec::new();
+        write_text(&mut octets, &"k".repeat(1_000));
+        octets.extend(b"\x01\xff\x05a\x1b[2J\0\x02/\n\0\0");
+        let item = decode(&octets).unwrap();
+        assert_eq!(item.kind.len(), MAX_WORD);
+        assert_eq!(&*item.id, "\u{fffd}");
+        assert_eq!(&*item.name, "a\u{fffd}[2J");
+        assert_eq!(&*item.facts.place.unwrap().name, "/\u{fffd}");
+    }
+
+    fn site() -> OriginItem {
+        let place = ItemPlace {
+            name: "/f".into(),
+            line: Some(12),
+        };
+        let port = SitePort {
+            number: 443,
+            is_https: true,
+        };
+        OriginItem {
+            kind: "site".into(),
+            id: "".into(),
+            name: "w".into(),
+            facts: ItemFacts {
+                place: Some(place),
+                link: Some(ItemLink::Site(port)),
+                state: ItemState::Unhealthy,
+            },
+        }
+    }
+}
