@@ -135,6 +135,30 @@ fn false_failure_of_a_restarted_member_may_cause_a_gap() {
 }
 
 #[test]
+fn a_set_that_was_passed_on_without_items_gets_them_from_its_owner() {
+    let history = SimulationHistory {
+        seed: 1,
+        hosts: 3,
+        impairment: NetworkImpairment {
+            latency: 5,
+            loss: 0,
+            doubled: 0,
+            lost_events: 0,
+        },
+        dead_hold: 0,
+        // The burst is too large for deltas, so host 2 fetches the set from host 1.
+        steps: vec![
+            (7_000, HistoryStep::Unplug(0, 2)),
+            (1_000, HistoryStep::Burst(0, 400)),
+            (10_000, HistoryStep::Heal),
+        ],
+    };
+    assert_eq!(run(&history), Ok(()));
+    let unrepaired = ClusterSimulation::new(&history, Some(InjectedBug::NoItemRepair)).play();
+    assert!(unrepaired.unwrap_err().contains("lacks the item"));
+}
+
+#[test]
 fn invariants_detect_injected_bugs() {
     for bug in [
         InjectedBug::NoRepair,

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use portolan_table::{HoldReason, RecordRow};
 
 use super::*;
+use crate::wire::tests::origin;
 use crate::wire::{
     AntiEntropyDigestEntry, Digest, RecordSetChange, RecordSetDelta, RecordSetRequest,
     RecordSetSnapshot, RecordSetVersion, RestartNotice,
@@ -14,6 +15,7 @@ mod desired_sets;
 mod fuzz;
 mod handover;
 mod hold;
+mod items;
 mod large;
 mod later_releases;
 mod membership;
@@ -160,7 +162,7 @@ fn row(owner: &str, last: u8) -> RecordRow {
 
 fn source(key: u64) -> SourceRecords {
     SourceRecords::new(
-        SourceOrigin::titled("a source"),
+        origin("a source", "web"),
         vec![row(&format!("c{key}.lan"), 9)],
     )
 }

@@ -16,14 +16,15 @@
 //! stay served at all members that reach it directly, had them before, and have not wrongly
 //! declared it dead since. A member that only reaches it indirectly may learn of the failure first.
 //!
-//! At the end, after a quiet period, each member serves exactly the records of the live members.
+//! At the end, after a quiet period, each member serves exactly the records of the live members,
+//! with their current items.
 
 use std::collections::BTreeMap;
 
 use portolan_table::RecordRow;
 
 use super::holds::is_same;
-use super::process::SimulatedProcessState;
+use super::process::{SimulatedProcessState, describe};
 use super::world::{ClusterSimulation, InjectedBug, QuickRestart};
 use crate::member::MemberId;
 
@@ -148,6 +149,13 @@ impl ClusterSimulation<'_> {
                     "in the end {id} serves {table}, not {}",
                     summarize(&expected)
                 ));
+                return;
+            }
+            let misdescribed = expected
+                .iter()
+                .find(|(source, rows)| process.origins[*source] != describe(source.1, rows));
+            if let Some(((owner, key), _)) = misdescribed {
+                self.fail(format!("in the end {id} lacks the item {key} of {owner}"));
                 return;
             }
             let remote = process

@@ -9,6 +9,8 @@ use rand::RngExt as _;
 use super::super::{MAX_GOSSIP, ReplicationActions, ReplicationNotice};
 use super::process::SimulatedProcessState;
 use super::world::{ClusterSimulation, InjectedBug, SimulationEvent};
+use crate::wire::tests::without_items;
+use crate::wire::{ClusterMessage, HeldRecordSet};
 
 /// The interval between gossip rounds, in milliseconds.
 const GOSSIP_INTERVAL: u64 = 100;
@@ -65,6 +67,7 @@ impl ClusterSimulation<'_> {
             if change.rows.is_empty() {
                 owner.table.remove(&key);
             } else {
+                owner.origins.insert(key.clone(), change.origin);
                 owner.table.insert(key, change.rows);
             }
         }
@@ -93,7 +96,11 @@ impl ClusterSimulation<'_> {
                 std::net::IpAddr::V6(_) => unreachable!("hosts have IPv4 addresses"),
             });
             assert!(send.reliable || send.octets.len() <= MAX_GOSSIP);
-            self.transmit(from, to, vec![send.octets], send.reliable);
+            if !send.reliable {
+                self.transmit(from, to, vec![send.octets], false);
+            } else if let Some(octets) = self.as_sent(process, send.octets) {
+                self.transmit(from, to, vec![octets], true);
+            }
         }
         let owner = &mut self.processes[process];
         for octets in actions.gossip {
@@ -104,6 +111,26 @@ impl ClusterSimulation<'_> {
             owner.gossips = true;
             let wait = self.rng.random_range(0..GOSSIP_INTERVAL);
             self.schedule(wait, SimulationEvent::Gossip(process));
+        }
+    }
+
+    /// Returns a message as it is sent over TCP. Every second host passes the sets of others on without their
+    /// items, as release 0.3.0 does.
+    fn as_sent(&self, process: usize, octets: Bytes) -> Option<Bytes> {
+        let sender = &self.processes[process];
+        let message = ClusterMessage::decode(&octets).unwrap();
+        match &message {
+            ClusterMessage::Pull(pull)
+                if pull.needs_items && self.bug == Some(InjectedBug::NoItemRepair) =>
+            {
+                None
+            }
+            ClusterMessage::Snapshot(set) | ClusterMessage::HeldSet(HeldRecordSet { set, .. })
+                if set.owner != sender.id && sender.host % 2 == 1 =>
+            {
+                Some(without_items(message).encode())
+            }
+            _ => Some(octets),
         }
     }
 

@@ -5,11 +5,12 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use portolan_table::RecordRow;
+use portolan_table::{RecordRow, SourceOrigin};
 
 use super::super::ReplicationState;
 use super::world::SimulationEvent;
 use crate::member::MemberId;
+use crate::wire::tests::origin;
 
 /// A simulated cluster process, running or not.
 pub(super) struct SimulatedProcess {
@@ -21,6 +22,8 @@ pub(super) struct SimulatedProcess {
     pub(super) replication: ReplicationState,
     /// The remote records that the process serves.
     pub(super) table: BTreeMap<(MemberId, u64), Vec<RecordRow>>,
+    /// The last description of each remote source.
+    pub(super) origins: BTreeMap<(MemberId, u64), SourceOrigin>,
     /// The local containers' records, as passed to the state machine.
     pub(super) local_rows: BTreeMap<u64, Vec<RecordRow>>,
     /// The time of the last change per container.
@@ -74,6 +77,12 @@ impl SimulatedProcess {
     pub(super) fn is_running(&self) -> bool {
         self.state == SimulatedProcessState::Running
     }
+}
+
+/// Describes a container. Its item changes with its rows, and its title does not.
+pub(super) fn describe(key: u64, rows: &[RecordRow]) -> SourceOrigin {
+    let data = rows.first().map(|row| &row.rdata);
+    origin(&format!("container {key}"), &format!("{data:?}"))
 }
 
 pub(super) fn address(host: usize) -> SocketAddr {

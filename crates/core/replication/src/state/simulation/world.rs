@@ -14,7 +14,7 @@ use super::super::{LocalRecordChange, ReplicationActions, ReplicationState};
 use super::history::{HistoryStep, SimulationHistory};
 use super::holds::ServerOutage;
 use super::network::NetworkLinks;
-use super::process::{SimulatedProcess, SimulatedProcessState, address};
+use super::process::{SimulatedProcess, SimulatedProcessState, address, describe};
 use super::votes::VotingScenario;
 use crate::member::MemberId;
 use crate::rules::ReplicationRules;
@@ -43,6 +43,8 @@ pub(super) enum InjectedBug {
     NoHold,
     /// Every host seems to respond to probes.
     BlindHold,
+    /// No request for missing items arrives.
+    NoItemRepair,
 }
 
 /// A scheduled event of the cluster simulation.
@@ -396,7 +398,7 @@ impl<'a> ClusterSimulation<'a> {
             } else {
                 owner.local_rows.insert(*key, rows.clone());
             }
-            let origin = portolan_table::SourceOrigin::titled(&format!("container {key}"));
+            let origin = describe(*key, &rows);
             changes.push(LocalRecordChange {
                 key: *key,
                 origin,
@@ -431,6 +433,7 @@ impl<'a> ClusterSimulation<'a> {
             epoch,
             replication: ReplicationState::new(id.clone(), rules, boot, clock),
             table: BTreeMap::new(),
+            origins: BTreeMap::new(),
             local_rows: BTreeMap::new(),
             changed: BTreeMap::new(),
             online: BTreeMap::new(),
