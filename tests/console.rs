@@ -18,6 +18,7 @@ pub(crate) mod lists;
 mod pages;
 mod paging;
 mod proxy;
+mod ranks;
 mod records;
 mod remedies;
 mod routing;
