@@ -2,7 +2,9 @@
 
 #![forbid(unsafe_code)]
 
-mod name_list;
+mod api;
+mod source;
+mod words;
 
 use std::process::ExitCode;
 
@@ -10,7 +12,7 @@ use portolan_source::SourceDefinition;
 
 fn main() -> ExitCode {
     let mut sources = portolan_source_list::SOURCES.to_vec();
-    sources.push(SourceDefinition::of::<name_list::NameList>());
+    sources.push(SourceDefinition::of::<source::Machines>());
     portolan_config::register_sources(sources);
     portolan_cli::main(portolan_plugin_list::PLUGINS)
 }
