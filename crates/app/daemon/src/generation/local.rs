@@ -7,7 +7,7 @@ use portolan_config::ServerBlock;
 use portolan_corefile::location::ConfigLocation;
 use portolan_server::{LocalRecordLayer, LookupLog, ServerBlockId, SourceStartupProgress};
 
-use super::next::{PendingConfigGeneration, StateKeptAcrossReloads};
+use super::next::{DirectiveInspector, PendingConfigGeneration, StateKeptAcrossReloads};
 use crate::clusters;
 use crate::services::SharedServices;
 use crate::source::{RunningRecordSource, SourceSetup, SourceSurroundings, searched_layers};
@@ -29,6 +29,8 @@ pub(super) struct ServerBlockSources {
 struct SourceStarter<'a> {
     block: &'a ServerBlock,
     id: ServerBlockId,
+    /// The sources that the block no longer has, and that have no successor yet.
+    replaced: Vec<&'a DirectiveInspector>,
     before: &'a StateKeptAcrossReloads,
     next: &'a mut PendingConfigGeneration,
     services: &'a mut SharedServices,
@@ -43,9 +45,22 @@ impl ServerBlockSources {
         next: &mut PendingConfigGeneration,
         services: &mut SharedServices,
     ) -> anyhow::Result<Self> {
+        let id = ServerBlockId::new(&block.keys, &block.bind, block.view.as_deref());
+        let mut replaced: Vec<_> = before.inspectors.get(&id).into_iter().flatten().collect();
+        for source in block.enabled_sources() {
+            if let Some(kept) = services
+                .sources
+                .running
+                .get(&SourceSetup::new(source, block))
+            {
+                replaced.retain(|(_, inspector)| !Arc::ptr_eq(inspector, kept.inspector()));
+            }
+        }
+
         let mut starter = SourceStarter {
             block,
-            id: ServerBlockId::new(&block.keys, &block.bind, block.view.as_deref()),
+            id,
+            replaced,
             before,
             next,
             services,
@@ -97,24 +112,30 @@ impl SourceStarter<'_> {
         if is_first_user {
             source.block.send_replace(self.id.to_string());
         }
-        let key = (self.id.clone(), source.name());
         retained
             .inspectors
-            .insert(key, Arc::clone(source.inspector()));
+            .entry(self.id.clone())
+            .or_default()
+            .push((source.name(), Arc::clone(source.inspector())));
         Ok(source)
     }
 
     async fn start(&mut self, setup: SourceSetup) -> anyhow::Result<Arc<RunningRecordSource>> {
         let running = [&self.before.sources, &self.next.retained.sources];
         let is_free = |layer| running.iter().all(|set| !set.has_layer(layer));
-        let key = (self.id.clone(), setup.source.name());
+        // Several changed directives of one name succeed the replaced ones in their order.
+        let predecessor = self
+            .replaced
+            .extract_if(.., |(name, _)| *name == setup.source.name())
+            .next()
+            .map(|(_, inspector)| inspector.as_ref());
         let surroundings = SourceSurroundings {
             block: &self.id,
             layer_ids: self
                 .services
                 .layer_ids
                 .allocate(setup.source.layers().len(), is_free)?,
-            predecessor: self.before.inspectors.get(&key).map(Arc::as_ref),
+            predecessor,
             member: clusters::running_member(self.block, &self.next.retained.clusters),
         };
         let services = &self.services.sources;

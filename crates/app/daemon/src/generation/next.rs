@@ -31,11 +31,14 @@ use crate::startup::BlockStartup;
 #[derive(Default)]
 pub(super) struct StateKeptAcrossReloads {
     pub(super) sources: RecordSourceSet,
-    /// The source that each server block has for a directive, from which its successor may take over.
-    pub(super) inspectors: BTreeMap<(ServerBlockId, &'static str), Arc<dyn SourceInspector>>,
+    /// The sources of each server block in their order, from which their successors may take over.
+    pub(super) inspectors: BTreeMap<ServerBlockId, Vec<DirectiveInspector>>,
     pub(super) clusters: Vec<RunningClusterMember>,
     pub(super) caches: RetainedCaches,
 }
+
+/// The name of a source's directive, and its inspector.
+pub(super) type DirectiveInspector = (&'static str, Arc<dyn SourceInspector>);
 
 /// The running state of a new configuration that has been built but does not serve queries yet.
 pub(crate) struct PendingConfigGeneration {
