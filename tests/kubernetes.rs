@@ -4,6 +4,7 @@
 mod client;
 mod configuration;
 mod credentials;
+mod earlier_names;
 mod exec;
 mod explain;
 mod fixture;

@@ -5,6 +5,7 @@ use hickory_proto::op::{Message, ResponseCode};
 use portolan_proto::Rcode;
 use portolan_testkit::exposition::sum;
 use portolan_testkit::kubernetes::FakeKubernetes;
+use portolan_testkit::process::ProcessBuilder;
 use portolan_testkit::upstream::ReplyBuilder;
 use portolan_testkit::wait::eventually;
 use serde_json::Value;
@@ -12,6 +13,7 @@ use serde_json::Value;
 use crate::dns::upstream::ScriptedUpstream;
 use crate::publish::mock::TOKEN;
 use crate::server::TestServer;
+use crate::support::portolan;
 
 pub(super) const A1: &str = "192.0.2.1";
 
@@ -29,6 +31,7 @@ pub(super) const ALL: &str = "resources Ingress Service HTTPRoute TLSRoute GRPCR
 /// A Portolan server with a Kubernetes source and a fake upstream.
 pub(super) struct KubernetesFixture {
     pub(super) site: TestServer,
+    command: ProcessBuilder,
     upstream: ScriptedUpstream,
 }
 
@@ -68,15 +71,36 @@ pub(super) fn until(what: &str, holds: impl Fn() -> bool) -> anyhow::Result<()> 
 impl KubernetesFixture {
     /// Starts a server with `directives`.
     pub(super) fn start(kubeconfig: &str, directives: &str) -> anyhow::Result<Self> {
+        Self::launch(portolan().file("kubeconfig", kubeconfig), directives)
+    }
+
+    /// Starts a server with `directives`, from a command that has a kubeconfig.
+    pub(super) fn launch(command: ProcessBuilder, directives: &str) -> anyhow::Result<Self> {
         let upstream =
             ScriptedUpstream::start(|query| match query.qname.to_name().to_string().as_str() {
                 "missing.example.org." => ReplyBuilder::to(query).rcode(Rcode::NXDOMAIN).send(),
                 _ => ReplyBuilder::to(query).a([198, 51, 100, 1], 60).send(),
             })?;
-        let site = TestServer::start_with(&corefile(directives, &upstream), |launch, _| {
-            launch.file("kubeconfig", kubeconfig).file("token", TOKEN)
-        })?;
-        Ok(Self { site, upstream })
+        let command = command.file("token", TOKEN);
+        let site = TestServer::launch(command.clone(), &corefile(directives, &upstream))?;
+        Ok(Self {
+            site,
+            command,
+            upstream,
+        })
+    }
+
+    /// Stops the server, calls `meanwhile`, and starts it on the same ports with `directives`.
+    pub(super) fn restart(
+        &mut self,
+        directives: &str,
+        meanwhile: impl FnOnce(),
+    ) -> anyhow::Result<()> {
+        self.site.end()?;
+        meanwhile();
+        let corefile = corefile(directives, &self.upstream);
+        self.site = TestServer::spawn(self.command.clone(), self.site.ports, &corefile)?;
+        self.site.await_count("Portolan-", 1)
     }
 
     /// Starts a server and waits until it is ready.

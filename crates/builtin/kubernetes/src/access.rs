@@ -28,6 +28,8 @@ pub struct ApiCredentialSource {
     kubeconfig: Option<PathBuf>,
     /// The name of the kubeconfig context.
     pub(crate) cluster: Arc<str>,
+    /// The URL that the context had when it was opened. Many clusters have a context `default`.
+    pub(crate) server: String,
 }
 
 /// The address and credentials for one request to the API server.
@@ -58,10 +60,12 @@ impl ApiCredentialSource {
     pub fn open(kubeconfig: Option<&Path>, name: Option<&str>) -> Result<Self, ApiCredentialError> {
         let (url, context) = context(kubeconfig, name)?;
         let cluster = context.name.as_str().into();
+        let server = context.cluster.server.clone().unwrap_or_default();
         endpoint(url, context)?;
         Ok(Self {
             kubeconfig: kubeconfig.map(Path::to_owned),
             cluster,
+            server,
         })
     }
 

@@ -13,6 +13,7 @@ use crate::directive::K8sGateway;
 use crate::exec::CredentialPlugin;
 use crate::kind::ResourceKind;
 use crate::metrics::KubernetesMetrics;
+use crate::object::ObjectKey;
 use crate::watcher::{ResourceKindWatcher, WatchSnapshot, WatcherContext};
 
 /// The registry of a process's Kubernetes clients, through which directives share them.
@@ -35,6 +36,8 @@ pub struct KubernetesClient {
 /// A handle that keeps a watcher running and gives access to its objects.
 pub(crate) struct WatchHandle {
     pub(crate) kind: ResourceKind,
+    /// The start of the names that its objects have as items, such as `Ingress prod/`.
+    pub(crate) item_prefix: String,
     /// The watcher's current objects and connection state.
     pub(crate) listing: watch::Receiver<WatchSnapshot>,
 }
@@ -97,9 +100,15 @@ impl KubernetesClient {
         namespace: &str,
         is_required: bool,
     ) -> Arc<WatchHandle> {
+        let nameless = ObjectKey {
+            kind,
+            namespace: namespace.into(),
+            name: Box::default(),
+        };
         self.watches
             .get_or_start((kind, namespace.to_owned()), || WatchHandle {
                 kind,
+                item_prefix: nameless.to_string(),
                 listing: ResourceKindWatcher::spawn(&self.shared, kind, namespace, is_required),
             })
     }

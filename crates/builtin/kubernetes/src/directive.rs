@@ -1,6 +1,6 @@
 //! The `k8s_gateway` directive: names from the objects of a Kubernetes cluster.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -121,7 +121,19 @@ pub struct K8sGateway {
     /// The zones in which queries for unknown names are passed to the next directive, or `None` to
     /// pass on none.
     pub fallthrough: Option<Fallthrough>,
+    /// Each argument that decides which records there are, as written and after the name of its property.
+    pub selection: BTreeSet<String>,
 }
+
+/// The properties that are no part of [`K8sGateway::selection`].
+const NEUTRAL_PROPERTIES: [&str; 6] = [
+    "address_hold",
+    "fallthrough",
+    "kubeconfig",
+    "linger",
+    "negative_ttl",
+    "ttl",
+];
 
 /// The resource kinds that can provide names.
 const KINDS: [ResourceKind; 10] = [
@@ -247,6 +259,7 @@ pub fn setup(
             apex: "dns1.kube-system".to_owned(),
             address_hold: Duration::from_mins(10),
             linger: Duration::from_secs(5),
+            selection: selection(directive),
             ..K8sGateway::default()
         };
         scope.properties(directive, |words, scope| {
@@ -265,6 +278,20 @@ pub fn setup(
         all.push(Located::new(gateway, &directive.name.position));
     }
     all
+}
+
+fn selection(directive: &RawDirective) -> BTreeSet<String> {
+    let mut selection = BTreeSet::new();
+    for RawProperty { name, arguments } in directive.block.iter().flatten() {
+        if !NEUTRAL_PROPERTIES.contains(&name.text.as_str()) {
+            selection.extend(
+                arguments
+                    .iter()
+                    .map(|word| format!("{} {}", name.text, word.text)),
+            );
+        }
+    }
+    selection
 }
 
 /// Warns of the properties of `directive` that describe a zone differently from the `first`

@@ -8,10 +8,12 @@ use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
 use portolan_proto::{Name, Qname};
-use portolan_table::{LoadPolicy, LoadState, RecordSource, SourceLoad};
+use portolan_source::Inventory;
+use portolan_table::{LoadPolicy, LoadState, LocalSource, RecordSource, SourceLoad};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use crate::access::ApiCredentialSource;
 use crate::directive::K8sGateway;
 use crate::kind::ResourceKind;
 use crate::outcome::SkippedNamesReport;
@@ -22,7 +24,9 @@ use crate::words::OBJECT;
 /// The shared state of a running `k8s_gateway` source, used for readiness checks and diagnostics.
 pub struct KubernetesHandle {
     config: Arc<K8sGateway>,
-    cluster: Arc<str>,
+    pub(crate) access: ApiCredentialSource,
+    /// The objects that have rows, including those from before a restart or a reload.
+    pub(crate) inventory: Inventory,
     /// The source's objects. DNS queries never take this lock.
     tracker: Mutex<ObjectTracker>,
     /// The errors that currently prevent watching the objects.
@@ -30,14 +34,9 @@ pub struct KubernetesHandle {
     /// The records, such as TXT and MX, that are served from a zone rather than from the record
     /// table.
     pub(crate) records: watch::Sender<Arc<ZoneRecords>>,
-    /// The progress of the first lists.
-    pub(crate) state: watch::Sender<LoadState>,
     /// Whether the API server has yet to list the objects, which queries read without a lock.
     pub(crate) is_unlisted: AtomicBool,
-    /// Whether unknown names do not fall through yet.
-    pub(crate) holds_zones: AtomicBool,
-    /// Whether unknown names of the root zone do not fall through yet.
-    pub(crate) holds_root: AtomicBool,
+    pub(crate) began: Instant,
 }
 
 /// An error that prevents a Kubernetes source from watching its objects.
@@ -52,19 +51,31 @@ pub enum KubernetesSourceError {
 /// The maximum number of objects that are reported for one name.
 const MAX_REPORTED_OBJECTS: usize = 8;
 
+/// The time for which unknown names in the root zone do not fall through while the first lists are
+/// pending.
+const ROOT_HOLD_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The time for which unknown names in other zones do not fall through. It is limited, because
+/// their public names must keep working, and the API server's own name may be among them.
+const ZONE_HOLD_TIMEOUT: Duration = Duration::from_mins(1);
+
 impl KubernetesHandle {
-    pub(crate) fn new(config: K8sGateway, cluster: Arc<str>, now: Instant) -> Self {
+    pub(crate) fn new(
+        config: K8sGateway,
+        access: ApiCredentialSource,
+        inventory: Inventory,
+    ) -> Self {
         let config = Arc::new(config);
+        let began = Instant::now();
         Self {
-            tracker: Mutex::new(ObjectTracker::new(Arc::clone(&config), now)),
+            tracker: Mutex::new(ObjectTracker::new(Arc::clone(&config), began)),
             config,
-            cluster,
+            access,
+            inventory,
             errors: Mutex::default(),
             records: watch::Sender::default(),
-            state: watch::Sender::default(),
             is_unlisted: AtomicBool::new(true),
-            holds_zones: AtomicBool::new(true),
-            holds_root: AtomicBool::new(true),
+            began,
         }
     }
 
@@ -75,7 +86,7 @@ impl KubernetesHandle {
 
     /// Returns the name of the cluster, which is that of its kubeconfig context.
     pub fn cluster(&self) -> &Arc<str> {
-        &self.cluster
+        &self.access.cluster
     }
 
     /// Returns a receiver for the records that need a zone, such as TXT and MX, and cannot be
@@ -87,7 +98,7 @@ impl KubernetesHandle {
     /// Returns the progress of the first lists.
     pub fn load(&self) -> SourceLoad {
         SourceLoad {
-            subject: format!("the Kubernetes cluster {}", self.cluster).into(),
+            subject: format!("the Kubernetes cluster {}", self.cluster()).into(),
             policy: LoadPolicy {
                 transfer_wait: LoadPolicy::WHOLE_ZONE_WAIT,
                 changes_only_by_edit: false,
@@ -102,7 +113,7 @@ impl KubernetesHandle {
             } else {
                 self.config.zones.clone()
             },
-            state: self.state.subscribe(),
+            state: self.inventory.load_state(),
         }
     }
 
@@ -110,14 +121,14 @@ impl KubernetesHandle {
     /// the API server are pending and may contain it.
     pub fn awaits(&self, qname: &Qname) -> bool {
         self.is_in_unlisted_zone(qname, |zone| {
-            !zone.is_root() || self.holds_root.load(Ordering::Acquire)
+            !zone.is_root() || self.began.elapsed() < ROOT_HOLD_TIMEOUT
         })
     }
 
     /// Returns whether a query for `qname` fails if the name is unknown, instead of going on.
     pub(crate) fn must_fail_if_unknown(&self, qname: &Qname) -> bool {
         self.awaits(qname)
-            && self.is_in_unlisted_zone(qname, |_| self.holds_zones.load(Ordering::Acquire))
+            && self.is_in_unlisted_zone(qname, |_| self.began.elapsed() < ZONE_HOLD_TIMEOUT)
     }
 
     /// Returns whether the lists are pending for a zone of `qname`. For a name that falls through,
@@ -147,7 +158,7 @@ impl KubernetesHandle {
         let explain = |entry: &TrackedKubeObject| {
             entry
                 .omission_for(name, &self.config)
-                .map(|it| (self.source(entry), it))
+                .map(|it| (RecordSource::Local(self.source(entry)), it))
         };
         self.tracker()
             .entries()
@@ -163,7 +174,7 @@ impl KubernetesHandle {
         let now = Instant::now();
         let remaining_hold = |entry: &TrackedKubeObject| {
             let left = entry.holds(values)?.saturating_duration_since(now);
-            Some((self.source(entry), left))
+            Some((RecordSource::Local(self.source(entry)), left))
         };
         self.tracker()
             .entries()
@@ -173,9 +184,9 @@ impl KubernetesHandle {
     }
 
     /// Returns the identifier of an object as a source in the record table.
-    pub(crate) fn source(&self, entry: &TrackedKubeObject) -> RecordSource {
+    pub(crate) fn source(&self, entry: &TrackedKubeObject) -> LocalSource {
         let object = entry.key().to_string().into();
-        RecordSource::new(&OBJECT, Arc::clone(&self.cluster), object)
+        LocalSource::new(&OBJECT, Arc::clone(self.cluster()), object)
     }
 
     pub(crate) fn tracker(&self) -> MutexGuard<'_, ObjectTracker> {
@@ -186,7 +197,7 @@ impl KubernetesHandle {
 impl fmt::Debug for KubernetesHandle {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("KubernetesHandle")
-            .field(&self.cluster)
+            .field(self.cluster())
             .finish()
     }
 }

@@ -1,7 +1,7 @@
-//! Converts the objects of a Kubernetes cluster to record changes.
+//! Converts the objects of a Kubernetes cluster to the items of an inventory, and to desired records.
 //!
 //! ```text
-//! API server --watcher per kind--> objects --tracker per directive--> rows, desired records
+//! API server --watcher per kind--> objects --tracker per directive--> items, desired records
 //! ```
 //!
 //! `object` holds the retained parts of the JSON, `reader` derives the names of one object, and
@@ -46,5 +46,4 @@ pub use kubeconfig::ApiCredentialError;
 pub use outcome::{SkippedNameReason, SkippedNamesReport};
 pub use records::ZoneRecords;
 pub use stage::K8sGatewayQueryStage;
-pub use task::{KubernetesRecordSink, follow};
 pub use words::OBJECT;

@@ -208,8 +208,8 @@ impl GatewayListenerSelector {
 }
 
 /// The most memory that an object takes with its first name or endpoint, and that each further one takes.
-const OBJECT_BYTES: usize = 1_800;
-const NAME_BYTES: usize = 700;
+const OBJECT_BYTES: usize = 2_200;
+pub(crate) const NAME_BYTES: usize = 800;
 const ENDPOINT_BYTES: usize = 400;
 
 impl KubeObject {

@@ -1,6 +1,7 @@
 //! A `k8s_gateway` directive as a source of names.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use portolan_corefile::form::{ArgumentListKind, DirectiveSyntax};
 use portolan_corefile::position::Located;
@@ -8,16 +9,18 @@ use portolan_corefile::scope::DirectiveParseContext;
 use portolan_corefile::source::{NameChanges, SourcePlace, SourceTraits};
 use portolan_corefile::token::RawDirective;
 use portolan_source::{
-    GroupStatus, LookupSettings, NameSource, Publishing, ReadinessGate, SourceContext,
-    SourceEffects, SourceInspector, SourceServices, SourceUsage, StartedSource,
+    GroupStatus, Inventory, InventorySettings, LookupSettings, NameSource, Publishing,
+    ReadinessGate, SourceContext, SourceEffects, SourceInspector, SourceServices, SourceUsage,
+    StartedSource,
 };
 use portolan_table::{LoadState, SourceKind};
 use tokio::sync::watch;
 
 use crate::directive::{FORM, setup};
+use crate::object::NAME_BYTES;
 use crate::{
     ApiCredentialError, ApiCredentialSource, K8sGateway, KubernetesClients, KubernetesHandle,
-    KubernetesRecordSink, KubernetesSourceError, OBJECT, follow,
+    KubernetesSourceError, OBJECT, task,
 };
 
 impl NameSource for K8sGateway {
@@ -67,6 +70,7 @@ impl NameSource for K8sGateway {
         SourceEffects {
             usage,
             publishing,
+            stores_names: !source.publish_only,
             public_address_use: is_public.then_some(&source.position),
             ..SourceEffects::default()
         }
@@ -88,19 +92,15 @@ impl NameSource for K8sGateway {
         context: &SourceContext<'_>,
     ) -> anyhow::Result<StartedSource> {
         let services = context.services;
+        let access = self.open_credentials()?;
+        let inventory = self.start_inventory(&access, context).await?;
         let client = clients.client(
-            self.open_credentials()?,
+            access,
             self,
             services.has_final_user.clone(),
             &services.tasks,
         )?;
-        let sink = KubernetesRecordSink {
-            layer: context.layer(),
-            table: context.batches(),
-            desired: context.desired.clone(),
-        };
-        let public = services.public_addresses.clone();
-        let handle = follow(self.clone(), client, public, sink, &context.tasks);
+        let handle = task::start(self.clone(), client, inventory, context).await;
 
         let load = handle.load();
         // The source stays ready while the API server is unreachable.
@@ -122,9 +122,54 @@ impl K8sGateway {
     fn open_credentials(&self) -> Result<ApiCredentialSource, ApiCredentialError> {
         ApiCredentialSource::open(self.kubeconfig.as_deref(), self.context.as_deref())
     }
+
+    /// Starts the inventory, with the earlier items of the same cluster if the directive answers queries.
+    async fn start_inventory(
+        &self,
+        access: &ApiCredentialSource,
+        context: &SourceContext<'_>,
+    ) -> anyhow::Result<Inventory> {
+        let mut variant = vec![access.server.clone(), access.cluster.to_string()];
+        variant.extend(self.zones.iter().map(ToString::to_string));
+        variant.extend(self.selection.iter().cloned());
+        let settings = InventorySettings {
+            // The tracker applies `linger`, since other objects depend on the deleted one.
+            removal_hold: Duration::ZERO,
+            marks_doubt: false,
+            name_bytes: NAME_BYTES,
+            // The watchers have charged each object before they keep it.
+            ..InventorySettings::of::<Self>(variant.join("\n"), None)
+        };
+        if self.publish_only {
+            return Ok(Inventory::spawn(
+                settings,
+                context.layers,
+                context.batches(),
+                &context.tasks,
+            ));
+        }
+
+        let predecessor = context.predecessor.filter(|source| {
+            source.get::<KubernetesHandle>().is_some_and(|handle| {
+                handle.access.server == access.server && handle.access.cluster == access.cluster
+            })
+        });
+        let context = SourceContext {
+            predecessor,
+            block: context.block.clone(),
+            desired: None,
+            tasks: context.tasks.clone(),
+            ..*context
+        };
+        Inventory::start(settings, &context).await
+    }
 }
 
 impl SourceInspector for KubernetesHandle {
+    fn inventory(&self) -> Option<&Inventory> {
+        Some(&self.inventory)
+    }
+
     fn groups(&self) -> Vec<GroupStatus> {
         let mut cluster = GroupStatus::new(OBJECT.group, Arc::clone(self.cluster()), None);
         match self.errors().first() {

@@ -1,19 +1,20 @@
-//! The task of one directive, which converts the objects of its watchers to table rows and desired
-//! records.
+//! The task of one directive, which converts the objects of its watchers to items and desired records.
 
+mod items;
 mod report;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use portolan_problems::ProblemReporter;
-use portolan_runtime::Tasks;
+use portolan_source::{Inventory, SourceContext};
 use portolan_table::{
-    DesiredRecordStore, LoadState, RecordChangeBatch, SourceRecordsUpdate, TableLayerId,
+    DesiredRecordStore, LoadState, LocalSource, RecordRow, RecordSource, TableLayerId,
 };
 use portolan_targets::PublicAddresses;
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 use tracing::info;
 
@@ -25,30 +26,25 @@ use crate::object::ObjectSet;
 use crate::tracker::KindStats;
 use crate::watcher::WatcherState;
 
-/// The destinations of the records of a Kubernetes source.
-pub struct KubernetesRecordSink {
-    /// The source's layer of the record table.
-    pub layer: TableLayerId,
-    /// The channel to the builder of the record table.
-    pub table: mpsc::Sender<RecordChangeBatch>,
-    /// The store of records to publish to external DNS servers, or `None` if there are no
-    /// publishers.
-    pub desired: Option<DesiredRecordStore>,
-}
-
 /// The task that keeps the records of one `k8s_gateway` directive in sync with the cluster.
 struct KubernetesTask {
     handle: Arc<KubernetesHandle>,
     client: Arc<KubernetesClient>,
-    sink: KubernetesRecordSink,
+    layer: TableLayerId,
+    /// The records to publish to external DNS servers, or `None` if there are no publishers.
+    desired: Option<DesiredRecordStore>,
     /// The bit set of the watched kinds.
     needs: u16,
     /// The watches, sorted by kind and namespace.
     watches: Vec<Arc<WatchHandle>>,
+    /// The watches whose first list may yet confirm earlier items, each with the end of that wait.
+    pending: Vec<(Arc<WatchHandle>, Option<Instant>)>,
+    /// The changed rows that the inventory has yet to get, with the bit set of the kinds that they depend on.
+    unreported: BTreeMap<LocalSource, (Vec<RecordRow>, u16)>,
+    /// Whether the inventory has an outage.
+    is_away: bool,
     /// This source's current contribution to the gauges.
     stats: [KindStats; ResourceKind::COUNT],
-    /// Whether the end of the initial sync has been logged.
-    has_settled: bool,
     reporter: ProblemReporter,
 }
 
@@ -59,46 +55,42 @@ const MIN_UPDATE_INTERVAL: Duration = Duration::from_millis(10);
 /// resource kind is served until all are listed.
 const QUERY_HOLD_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The time for which unknown names in the root zone do not fall through while the first lists are
-/// pending.
-const ROOT_HOLD_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// The time for which unknown names in other zones do not fall through. It is limited, because
-/// their public names must keep working, and the API server's own name may be among them.
-const ZONE_HOLD_TIMEOUT: Duration = Duration::from_mins(1);
-
-/// Starts the task of a Kubernetes source, which runs until `tasks` is cancelled.
-pub fn follow(
+/// Starts the task of a Kubernetes source, which runs until the tasks of `context` are cancelled.
+pub(crate) async fn start(
     mut config: K8sGateway,
     client: Arc<KubernetesClient>,
-    public: watch::Receiver<PublicAddresses>,
-    sink: KubernetesRecordSink,
-    tasks: &Tasks,
+    inventory: Inventory,
+    context: &SourceContext<'_>,
 ) -> Arc<KubernetesHandle> {
     // With sorted namespaces, concatenating the objects of the watches keeps them sorted by key.
     for namespaces in [&mut config.namespaces, &mut config.gateway_namespaces] {
         namespaces.sort_unstable();
         namespaces.dedup();
     }
-    let handle = Arc::new(KubernetesHandle::new(
-        config,
-        Arc::clone(client.shared.cluster()),
-        Instant::now(),
-    ));
+    let access = client.shared.api.access.clone();
+    let handle = Arc::new(KubernetesHandle::new(config, access, inventory));
 
     let mut task = KubernetesTask {
         handle: Arc::clone(&handle),
         client,
-        sink,
+        layer: context.layer(),
+        desired: context.desired.clone(),
         needs: 0,
         watches: Vec::new(),
+        pending: Vec::new(),
+        unreported: BTreeMap::new(),
+        is_away: false,
         stats: [KindStats::default(); ResourceKind::COUNT],
-        has_settled: false,
         reporter: ProblemReporter::new(),
     };
     task.watch();
-    let stop = tasks.token().clone();
-    tasks.spawn_to_end(async move {
+    if context.predecessor.is_some() {
+        task.forget_excluded_items();
+        handle.inventory.served().await;
+    }
+    let public = context.services.public_addresses.clone();
+    let stop = context.tasks.token().clone();
+    context.tasks.spawn_to_end(async move {
         stop.run_until_cancelled(task.run(public)).await;
         task.update_gauges(&[KindStats::default(); ResourceKind::COUNT]);
     });
@@ -108,25 +100,25 @@ pub fn follow(
 impl KubernetesTask {
     /// Processes changes of the watchers and of the public address. Never returns.
     async fn run(&mut self, mut public: watch::Receiver<PublicAddresses>) {
-        let began = Instant::now();
+        let hold_end = self.handle.began + QUERY_HOLD_TIMEOUT;
         let mut changed = self.client.shared.changed.subscribe();
         loop {
             let now = Instant::now();
             changed.mark_unchanged();
             let address = *public.borrow_and_update();
             let progress = self.update(address, now);
+            self.report_outage();
             self.report_kinds();
-            if progress > LoadState::Unlisted
-                || self.has_settled
-                || now >= began + QUERY_HOLD_TIMEOUT
-            {
+            let is_unlisted = self.handle.is_unlisted.load(Ordering::Acquire);
+            if progress > LoadState::Unlisted || !is_unlisted || now >= hold_end {
                 self.send().await;
-                self.announce(progress, now - began);
+                self.announce(progress);
             }
-            let due = [QUERY_HOLD_TIMEOUT, ROOT_HOLD_TIMEOUT, ZONE_HOLD_TIMEOUT]
-                .map(|time| began + time)
-                .into_iter()
-                .filter(|mark| *mark > now)
+            let due = self
+                .pending
+                .iter()
+                .filter_map(|(_, until)| *until)
+                .chain((now < hold_end).then_some(hold_end))
                 .chain(self.handle.tracker().due())
                 .min();
             sleep_until(now + MIN_UPDATE_INTERVAL).await;
@@ -152,16 +144,21 @@ impl KubernetesTask {
             let mut errors = Vec::new();
             let mut listed = 0;
             let mut awaited = 0;
+            self.pending.clear();
             for watch in &self.watches {
                 let listing = watch.listing.borrow();
                 objects.0.extend_from_slice(&listing.objects.0);
+                // If listing Namespaces is forbidden, routes are evaluated by their status alone.
+                let is_waived = watch.kind == ResourceKind::Namespace
+                    && listing.state == WatcherState::Forbidden;
+                // An API server that is starting may refuse a kind for a moment.
+                let hold = self.handle.config().address_hold;
+                let until = listing.refused_since.map(|since| since + hold);
+                if !listing.was_listed && !is_waived && until.is_none_or(|until| now < until) {
+                    self.pending.push((Arc::clone(watch), until));
+                }
                 progress = progress.min(match listing.state {
-                    // If listing Namespaces is forbidden, routes are evaluated by their status
-                    // alone.
-                    _ if listing.is_known
-                        || watch.kind == ResourceKind::Namespace
-                            && listing.state == WatcherState::Forbidden =>
-                    {
+                    _ if listing.is_known || is_waived => {
                         listed |= watch.kind.bit();
                         LoadState::Complete
                     }
@@ -220,9 +217,9 @@ impl KubernetesTask {
     fn requires(&self, kind: ResourceKind) -> bool {
         let config = self.handle.config();
         if kind == ResourceKind::Namespace {
-            return self.sink.desired.is_some();
+            return self.desired.is_some();
         }
-        if config.resources.is_some() || self.sink.desired.is_some() {
+        if config.resources.is_some() || self.desired.is_some() {
             return true;
         }
         match kind {
@@ -236,28 +233,24 @@ impl KubernetesTask {
     /// Sends the changed records, and waits until they are visible to queries.
     async fn send(&mut self) {
         let handle = &self.handle;
-        let sink = &self.sink;
         let config = handle.config();
-        let mut changes = Vec::new();
         let mut changed_desired = Vec::new();
         let records = handle.tracker().drain_changes(&mut |entry, has_grace| {
             report::report_object(&self.reporter, handle, entry);
             let source = handle.source(entry);
-            if sink.desired.is_some() {
-                changed_desired.push((source.clone(), entry.desired_records(config, has_grace)));
+            if self.desired.is_some() {
+                let desired = entry.desired_records(config, has_grace);
+                changed_desired.push((RecordSource::Local(source.clone()), desired));
             }
             if !config.publish_only {
-                changes.push(SourceRecordsUpdate {
-                    layer: sink.layer,
-                    source,
-                    rows: entry.rows(),
-                });
+                self.unreported
+                    .insert(source, (entry.rows(), entry.outcome.needs));
             }
         });
         self.clear_lost_addresses();
         self.report_ignored_annotations();
 
-        if let Some(all) = &sink.desired
+        if let Some(all) = &self.desired
             && !changed_desired.is_empty()
         {
             // Replace all records at once, so that a name that moves to another object is never
@@ -276,34 +269,17 @@ impl KubernetesTask {
             handle.records.send_replace(Arc::new(records));
         }
 
-        let (published, is_published) = oneshot::channel::<()>();
-        let batch = RecordChangeBatch {
-            changes,
-            published: Some(Box::new(move || drop(published))),
-            ..RecordChangeBatch::default()
-        };
-        if !batch.changes.is_empty() && sink.table.send(batch).await.is_ok() {
-            drop(is_published.await);
-        }
+        self.report_items();
+        self.handle.inventory.served().await;
         let stats = self.handle.tracker().stats();
         self.update_gauges(&stats);
     }
 
-    /// Updates the readiness signals from `progress` and the time `age` since the start.
-    fn announce(&mut self, progress: LoadState, age: Duration) {
+    /// Announces the progress, once its rows are served.
+    fn announce(&self, progress: LoadState) {
         let handle = &self.handle;
-        let is_settled = progress > LoadState::Unlisted;
-        if age >= ROOT_HOLD_TIMEOUT {
-            handle.holds_root.store(false, Ordering::Release);
-        }
-        if is_settled {
-            handle.is_unlisted.store(false, Ordering::Release);
-        }
-        if age >= ZONE_HOLD_TIMEOUT {
-            handle.holds_zones.store(false, Ordering::Release);
-        }
-        progress.announce(&handle.state);
-        if is_settled && !std::mem::replace(&mut self.has_settled, true) {
+        // This comes first, so that a server that is ready fails no query.
+        if progress > LoadState::Unlisted && handle.is_unlisted.swap(false, Ordering::AcqRel) {
             let objects: i64 = self.stats.iter().map(|it| it.objects).sum();
             let names: i64 = self.stats.iter().map(|it| it.names).sum();
             info!(
@@ -314,6 +290,7 @@ impl KubernetesTask {
                 "names are known"
             );
         }
+        handle.inventory.edit().advance(progress);
     }
 
     /// Replaces this source's contribution to the gauges.

@@ -30,6 +30,8 @@ pub(crate) struct WatchSnapshot {
     /// Whether a list request has succeeded once.
     pub(crate) was_listed: bool,
     pub(crate) state: WatcherState,
+    /// The time since which the kind is forbidden or not installed.
+    pub(crate) refused_since: Option<Instant>,
 }
 
 /// A list-and-watch loop for one kind of Kubernetes object in one namespace or in all.
@@ -123,7 +125,7 @@ impl ResourceKindWatcher {
             } else if absent_since.get_or_insert_with(Instant::now).elapsed() >= UNINSTALLED_GRACE
                 || !self.listing.borrow().is_known
             {
-                self.replace(ObjectSet::default(), GrowthBudget::default());
+                self.replace(ObjectSet::default(), GrowthBudget::default(), false);
             }
             reason = match failure {
                 ApiRequestError::Status(410, _) => "expired",
@@ -161,9 +163,7 @@ impl ResourceKindWatcher {
             self.shared
                 .increment(&self.shared.families.lists, kind, reason);
             self.shared.families.synced(self.shared.cluster());
-            self.listing
-                .send_modify(|listing| listing.was_listed = true);
-            self.replace(list.objects, list.budget);
+            self.replace(list.objects, list.budget, true);
             return Ok((path, list.revision));
         }
         Err(ApiRequestError::NotInstalled)
@@ -284,11 +284,12 @@ impl ResourceKindWatcher {
     }
 
     /// Replaces all objects at once. `budget` has been charged for the new ones.
-    fn replace(&mut self, objects: ObjectSet, budget: GrowthBudget) {
+    fn replace(&mut self, objects: ObjectSet, budget: GrowthBudget, is_listed: bool) {
         self.admission = EventAdmission::after_list(objects.memory(), budget, Instant::now());
         self.listing.send_modify(|listing| {
             listing.objects = objects;
             listing.is_known = true;
+            listing.was_listed |= is_listed;
         });
         self.shared.changed.send_replace(());
     }
@@ -346,7 +347,11 @@ impl ResourceKindWatcher {
         }
         self.shared
             .record_transition(self.kind, &self.listing.borrow().state, &state);
-        self.listing.send_modify(|listing| listing.state = state);
+        let is_refused = matches!(state, WatcherState::Forbidden | WatcherState::Absent);
+        self.listing.send_modify(|listing| {
+            listing.state = state;
+            listing.refused_since = is_refused.then(Instant::now);
+        });
         self.shared.changed.send_replace(());
         true
     }

@@ -14,6 +14,27 @@ use crate::tracker::TrackedKubeObject;
 use crate::watcher::WatcherState;
 
 impl KubernetesTask {
+    /// Tells the inventory whether requests to the API server fail. The watchers write the log lines.
+    pub(super) fn report_outage(&mut self) {
+        let cluster = self.handle.cluster();
+        let outage = self.handle.errors().iter().find_map(|error| match error {
+            KubernetesSourceError::Unreachable(error, hint) => {
+                Some(problems::unreachable(cluster, error, hint))
+            }
+            KubernetesSourceError::Forbidden(_) => None,
+        });
+        // Any edit serves the stored items, which a prompt list makes needless.
+        let was_away = std::mem::replace(&mut self.is_away, outage.is_some());
+        if let Some(problem) = outage {
+            self.handle
+                .inventory
+                .edit()
+                .unreachable_unlogged(cluster, problem);
+        } else if was_away {
+            self.handle.inventory.edit().reachable(cluster);
+        }
+    }
+
     /// Reports the kinds that this directive needs and cannot list.
     ///
     /// The watchers write the log lines, because several directives share them.

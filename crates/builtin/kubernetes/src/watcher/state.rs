@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use portolan_problems::ProblemReporter;
 use prometheus::IntCounterVec;
 use tokio::sync::watch;
 use tracing::{info, warn};
@@ -39,8 +38,6 @@ pub(crate) struct WatcherContext {
     /// The number of watchers whose requests fail, and whether the API server was last logged as
     /// reachable.
     reachability: Mutex<(i32, Option<bool>)>,
-    /// Reports that requests fail.
-    reporter: ProblemReporter,
 }
 
 impl WatcherContext {
@@ -50,7 +47,6 @@ impl WatcherContext {
             families,
             changed: watch::Sender::new(()),
             reachability: Mutex::default(),
-            reporter: ProblemReporter::new(),
         }
     }
 
@@ -65,7 +61,7 @@ impl WatcherContext {
             .inc();
     }
 
-    /// Updates metrics, logs and problems for a watcher's change of state. `Absent` also represents
+    /// Updates metrics and logs for a watcher's change of state. `Absent` also represents
     /// a watcher that does not exist.
     pub(super) fn record_transition(
         &self,
@@ -83,15 +79,10 @@ impl WatcherContext {
         );
         let (away, logged_reachable) = &mut *self.reachability.lock();
         *away += more(|it| matches!(it, WatcherState::Unreachable(..)));
-        if *away == 0 {
-            self.reporter.clear(problems::UNREACHABLE, cluster);
-        }
         match now {
             WatcherState::Unreachable(error, hint) => {
-                let before = logged_reachable.replace(false);
                 let problem = problems::UNREACHABLE.code;
-                let away = problems::unreachable(cluster, error, hint);
-                self.reporter.raise_with(away, |_| match before {
+                match logged_reachable.replace(false) {
                     None => warn!(
                         plugin = PLUGIN,
                         cluster, error, problem, hint, "cannot reach the Kubernetes API, trying on"
@@ -105,7 +96,7 @@ impl WatcherContext {
                         "lost the Kubernetes API, keeping what is known"
                     ),
                     Some(false) => {}
-                });
+                }
             }
             WatcherState::Starting => {}
             _ if *away > 0 || *logged_reachable == Some(true) => {}
