@@ -164,7 +164,7 @@ impl ContainerInventory {
             });
             let served = verdict
                 .served
-                .get_or_insert_with(|| Box::new(Served::stored(now)));
+                .get_or_insert_with(|| Box::new(Served::stored(item.source.facts().state, now)));
             if item.layer == self.config.layer {
                 served.rows.explicit.extend(item.rows);
             } else {

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use portolan_proto::{Name, Rdata};
-use portolan_table::{HoldReason, RecordPriority, RecordRow};
+use portolan_table::{HoldReason, ItemState, RecordPriority, RecordRow};
 
 use self::hold::Hold;
 use self::location::{ContainerAddressProblem, HostState, Location};
@@ -91,6 +91,8 @@ pub(crate) struct Served {
     pub(crate) is_inherited: bool,
     /// The container's last known health.
     pub(crate) health: HealthStatus,
+    /// The state that other members get with the rows.
+    pub(crate) item_state: ItemState,
     /// The names that patterns gave it before a rename, with the times at which they end.
     former_names: Vec<(Name, Instant)>,
 }
@@ -173,6 +175,7 @@ impl Verdict {
         if let Some(served) = &mut served {
             served.mark = hold::mark(served.state.hold(), context);
             served.priority = next.decide_priority(served, last);
+            served.item_state = next.decide_item_state(last, context);
         }
         next.served = served.map(Box::new);
 
@@ -430,10 +433,11 @@ impl Verdict {
 
 impl Served {
     /// Returns the state of rows from the store, which have yet to be added.
-    pub(crate) fn stored(now: Instant) -> Self {
+    pub(crate) fn stored(item_state: ItemState, now: Instant) -> Self {
         Self {
             state: RowState::Held(Hold::stored(now)),
             is_inherited: true,
+            item_state,
             ..Self::default()
         }
     }

@@ -88,10 +88,12 @@ impl ContainerInventoryActions {
 
         // Health checks and the report about missing addresses learn of containers from their changes.
         let is_new_check = health_check_of(before) != health_check_of(next);
+        // Sources are equal whatever their state.
+        let is_new_state = before.item_state() != next.item_state();
         for update in new {
             let is_unchanged = old.contains(&update);
             let lacks_address = update.rows.iter().any(RecordRow::is_placeholder);
-            if !is_unchanged || is_new_check || lacks_address {
+            if !is_unchanged || is_new_check || is_new_state || lacks_address {
                 self.changes.push(update);
             }
         }

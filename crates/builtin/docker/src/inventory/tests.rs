@@ -25,6 +25,7 @@ mod refusals;
 mod replacements;
 mod services;
 mod sites;
+mod states;
 mod stopped;
 
 #[test]
@@ -591,9 +592,14 @@ fn an_engine_that_restarts_a_container_at_once_withdraws_nothing() {
     let inspected = world.inventory.handle_inspect(&ticket, found, world.now);
     world.advance(1_000);
     let begun = world.event(started("c1", "web.example"));
+    // The inspection changes only the state of the container.
     assert_eq!(
         [ended, inspected, begun].each_ref().map(holds),
-        [vec![Some(HoldReason::Stopped)], vec![], vec![None]]
+        [
+            [Some(HoldReason::Stopped)],
+            [Some(HoldReason::Stopped)],
+            [None]
+        ]
     );
     world.advance(60_000);
     assert_eq!(world.served(), ["c1 web.example."]);

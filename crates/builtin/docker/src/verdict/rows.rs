@@ -6,7 +6,10 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use portolan_proto::{Name, Rdata};
-use portolan_table::{DesiredRecord, RecordPriority, RecordRow, RecordSource, SourceRecordsUpdate};
+use portolan_table::{
+    DesiredRecord, ItemFacts, ItemState, LocalSource, RecordPriority, RecordRow, RecordSource,
+    SourceRecordsUpdate,
+};
 
 use super::location::{HostState, Location, Placement};
 use super::{Verdict, VerdictContext};
@@ -90,13 +93,24 @@ impl WorkloadRows {
 }
 
 impl Verdict {
-    /// Returns the owner of the container's rows.
+    /// Returns the owner of the container's records, without its state.
     pub(crate) fn source(&self, config: &DockerConfig) -> RecordSource {
-        self.kind.source(
+        RecordSource::Local(self.local_source(config))
+    }
+
+    fn local_source(&self, config: &DockerConfig) -> LocalSource {
+        self.kind.local_source(
             Arc::clone(&config.member),
             Arc::clone(&self.id),
             Arc::clone(&self.name),
         )
+    }
+
+    /// Returns the state with which its rows are sent.
+    pub(crate) fn item_state(&self) -> ItemState {
+        self.served
+            .as_ref()
+            .map_or_default(|served| served.item_state)
     }
 
     /// Returns the records for publishers. They leave a name alone that has no address.
@@ -173,9 +187,13 @@ impl Verdict {
             if let Some(layer) = layer
                 && !rows.is_empty()
             {
+                let source = self.local_source(config).with_facts(ItemFacts {
+                    state: served.item_state,
+                    ..ItemFacts::default()
+                });
                 updates.push(SourceRecordsUpdate {
                     layer,
-                    source: self.source(config),
+                    source: RecordSource::Local(source),
                     rows: rows.iter().map(mark).collect(),
                 });
             }

@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use portolan_proto::Name;
-use portolan_table::{HoldReason, RecordPriority};
+use portolan_table::{HoldReason, ItemState, RecordPriority};
 
 use super::hold::{self, Hold, may_return};
 use super::location::Location;
@@ -182,6 +182,31 @@ impl Verdict {
                 last.priority
             }
             _ => RecordPriority::of(self.yields(served), served.mark),
+        }
+    }
+
+    /// Returns the container's state, or the last one while its rows wait for the engine. They are then sent
+    /// only once.
+    pub(super) fn decide_item_state(
+        &self,
+        last: Option<&Served>,
+        context: &VerdictContext<'_>,
+    ) -> ItemState {
+        let is_inherited = last.is_some_and(|last| last.is_inherited);
+        let is_unreported = is_inherited && self.facts.is_none() && !context.engine.is_listed;
+        let is_pending =
+            self.reason == Reason::Pending || self.entitlement == Entitlement::Unconfirmed;
+        if let Some(last) = last
+            && (is_unreported || is_pending)
+        {
+            return last.item_state;
+        }
+        let health = self.facts.as_ref().map(|facts| facts.health);
+        match (self.process(), health) {
+            (ProcessState::Running, Some(HealthStatus::Unhealthy)) => ItemState::Unhealthy,
+            (ProcessState::Running, _) => ItemState::Running,
+            (ProcessState::Restarting, _) => ItemState::Restarting,
+            _ => ItemState::Stopped,
         }
     }
 
