@@ -154,8 +154,11 @@ fn the_records_of_another_host_are_not_served() -> anyhow::Result<()> {
         .corefile
         .replace("fallthrough", "fallthrough\nnode_name another");
     host.restart()?;
-    await_ttl(&host.server, WIKI, 30)?;
-    ensure!(host.address(WIKI)? != Some(HOST_IP));
+    let address = host.address(WIKI)?;
+    ensure!(
+        address.is_some_and(|address| address != HOST_IP),
+        "{address:?}"
+    );
     Ok(())
 }
 
