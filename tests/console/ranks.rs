@@ -31,10 +31,11 @@ fn a_generated_name_that_yields_to_a_site_is_explained_on_both_members() -> anyh
         );
         let node = cluster.node(member);
         let explained = await_output(node, "explain name-app.example.org", &expected)?;
+        ensure!(!explained.contains("A 192.0.2.2"), "{explained}");
         ensure!(!explained.contains("What to do"), "{explained}");
     }
     let node = cluster.node(1);
-    let hidden = "name-app on this host hidden: a source on another member comes first";
+    let hidden = "name-app on this host hidden: a source of a higher rank has the name";
     await_output(node, "records name-app.example.org", hidden)?;
     let listed = "name-app running name-app.node2.example.org 192.0.2.2";
     await_output(node, "containers", listed)?;

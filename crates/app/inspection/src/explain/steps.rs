@@ -376,7 +376,7 @@ fn describe_pass(reason: PassReason) -> &'static str {
 /// its source, one per line.
 fn describe_answer(collected: &CollectedQueryFacts, layers: &[TableLayerId]) -> String {
     let is_served = |entry: &&RecordWithProvenance| {
-        layers.contains(&entry.row.layer) && entry.row.hidden.is_none()
+        layers.contains(&entry.row.layer) && entry.row.hidden.is_none() && entry.reason.is_none()
     };
     let mut lines: Vec<String> = Vec::new();
     for entry in collected.rows.iter().filter(is_served).take(MAX_LINES) {

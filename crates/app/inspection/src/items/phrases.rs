@@ -14,7 +14,7 @@ impl RecordItem {
             UnservedRecordReason::BesideOtherData => "the name has other records",
             UnservedRecordReason::SeveralAliases => "another alias comes first",
             UnservedRecordReason::EarlierStage => "another directive comes first",
-            UnservedRecordReason::OtherMember => "a source on another member comes first",
+            UnservedRecordReason::Outranked => "a source of a higher rank has the name",
             UnservedRecordReason::WithoutTls => "it has no TLS, and another site with the name has",
             UnservedRecordReason::NotAsked => {
                 "queries for the name are rewritten or go to another server block"

@@ -51,8 +51,8 @@ pub enum UnservedRecordReason {
     SeveralAliases,
     /// Another directive answers the queries first.
     EarlierStage,
-    /// A source of a higher rank on another member has the name.
-    OtherMember,
+    /// A source of a higher rank has the name, and is not on this member.
+    Outranked,
     /// The record belongs to a site without TLS, and another site with the name has TLS.
     WithoutTls,
     /// Queries for the name are rewritten or go to another server block.
@@ -288,7 +288,7 @@ mod tests {
         check_words("served hidden", RecordState::Other);
         check_words(
             "beside_other_data several_aliases earlier_stage not_asked zone_data delegated \
-             signed_zone zone_missing check_fails no_address too_many held down other_member \
+             signed_zone zone_missing check_fails no_address too_many held down outranked \
              without_tls",
             UnservedRecordReason::Other,
         );

@@ -123,7 +123,7 @@ impl TableRecordsOfName<'_> {
             && winners.peek().is_some()
             && winners.all(|row| row.source.local().is_none());
         if is_received {
-            return UnservedRecordReason::OtherMember;
+            return UnservedRecordReason::Outranked;
         }
         UnservedRecordReason::EarlierStage
     }

@@ -48,13 +48,15 @@ impl LocalNameFacts {
     ) -> QueryDiagnosis {
         let (fate, what) = match precedence {
             Precedence::Directive(directive) => {
-                let is_line = self
-                    .owners
-                    .first()
-                    .is_some_and(|owner| owner.line.is_some());
-                let what = if is_line { "line" } else { "other record" };
+                let what = match self.owners.first() {
+                    Some(winner) if winner.line.is_some() => "line".to_owned(),
+                    Some(winner) if winner.source_kind().is_workload => {
+                        format!("name from {}", winner.phrase())
+                    }
+                    _ => "other record".to_owned(),
+                };
                 let fate = format!("is shadowed by {directive}, which runs first");
-                (fate, what.to_owned())
+                (fate, what)
             }
             Precedence::Member(member) => (
                 "has the name too, but ranks lower".to_owned(),

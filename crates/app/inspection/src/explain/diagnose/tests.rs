@@ -238,6 +238,17 @@ fn a_source_that_loses_to_another_member_is_not_blamed_on_a_directive() {
 }
 
 #[test]
+fn the_advice_for_a_site_that_loses_to_a_label_names_the_container() {
+    let mut facts = known(&["192.0.2.10"], vec![container("web", true)]);
+    facts.local.shadowed = Some((site("attic"), Precedence::Directive("docker-cluster")));
+    let (found, _) = diagnose(&facts);
+    assert_eq!(
+        found.remedy.as_deref(),
+        Some("Remove the name from container web on this host if the site should answer.")
+    );
+}
+
+#[test]
 fn a_site_without_tls_yields_without_any_advice() {
     let mut facts = known(&["192.0.2.11"], vec![site("attic")]);
     facts.local.without_tls = vec![site("shed")];

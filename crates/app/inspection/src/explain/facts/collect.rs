@@ -355,9 +355,7 @@ impl QueryFactCollector<'_> {
                 .find(|entry| {
                     !matches!(
                         entry.reason,
-                        Some(
-                            UnservedRecordReason::EarlierStage | UnservedRecordReason::OtherMember
-                        )
+                        Some(UnservedRecordReason::EarlierStage | UnservedRecordReason::Outranked)
                     )
                 })
                 .map(|entry| entry.owner.clone());

@@ -31,9 +31,7 @@ pub(super) fn add_losers<'a>(
             continue;
         }
         let precedence = match loser.reason {
-            Some(UnservedRecordReason::OtherMember) => {
-                Precedence::Member(winner.owner.host.clone())
-            }
+            Some(UnservedRecordReason::Outranked) => Precedence::Member(winner.owner.host.clone()),
             _ => Precedence::Directive(config.plugin(winner.row.layer)),
         };
         local.shadowed.get_or_insert((owner, precedence));
