@@ -33,9 +33,7 @@ const TOO_MANY_MACHINES: ProblemKind = ProblemKind::warning("too_many_machines")
 pub(crate) fn outage(url: &str, error: &anyhow::Error) -> Problem {
     let title = format!("The machines at {url} cannot be listed.");
     Problem::new(MACHINES_AWAY, url, title)
-        .with_detail(format!(
-            "The last known names are served. Error: {error:#}."
-        ))
+        .with_detail(format!("Changes are not seen. Error: {error:#}."))
         .with_remedy(format!("Check that the API at {url} is running."))
         .with_plugin("machines")
 }
