@@ -131,15 +131,16 @@ impl RemoteRecordSet {
         }
 
         let source_count = snapshot.entries.len();
-        // Records matter more than their items.
-        if !self.has_memory_for(RecordSetSize::of_all(&snapshot.entries), source_count) {
+        let mut size = RecordSetSize::of_all(&snapshot.entries);
+        if self.admit(size, source_count, rules).is_err() {
+            // The records may fit without their items.
             for (_, source) in &mut snapshot.entries {
                 source.drop_item();
             }
-        }
-        let size = RecordSetSize::of_all(&snapshot.entries);
-        if let Err(refusal) = self.admit(size, source_count, rules) {
-            return RecordSetUpdateOutcome::Refused(BTreeSet::new(), refusal);
+            size = RecordSetSize::of_all(&snapshot.entries);
+            if let Err(refusal) = self.admit(size, source_count, rules) {
+                return RecordSetUpdateOutcome::Refused(BTreeSet::new(), refusal);
+            }
         }
         let mut changed = self.replace_sources(snapshot.entries);
         self.stamp = snapshot.stamp;
@@ -321,11 +322,12 @@ impl RemoteRecordSet {
         let mut size = self.size - removed;
         if let Some(source) = &mut source {
             let source_count = self.sources.len() + usize::from(!self.sources.contains_key(&key));
-            if !self.has_memory_for(size + RecordSetSize::of(source), source_count) {
+            let with_item = size + RecordSetSize::of(source);
+            if self.admit(with_item, source_count, rules).is_err() {
                 source.drop_item();
+                self.admit(size + RecordSetSize::of(source), source_count, rules)?;
             }
             size = size + RecordSetSize::of(source);
-            self.admit(size, source_count, rules)?;
             keep_former_item(source, self.sources.get(&key));
         }
 

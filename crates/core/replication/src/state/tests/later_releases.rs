@@ -43,7 +43,8 @@ fn a_record_of_an_unknown_type_is_not_served_but_stays_in_the_set_that_others_fe
     let mut fixture = ReplicationFixture::new();
     let a = fixture.with_a();
     let actions = fixture.act(|replication, now| replication.receive(&set([TXT, ADDRESS]), now));
-    assert_eq!(actions.notices, []);
+    // The request is for the items, which this set lacks.
+    assert_eq!(actions.notices, [ReplicationNotice::Pull]);
     assert_eq!(fixture.served(), ["a/7"]);
     assert_eq!(fixture.table[&(a.clone(), 7)], [row("w", 9)]);
 

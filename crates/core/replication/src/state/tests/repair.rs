@@ -269,7 +269,7 @@ impl SortedByKey for Vec<String> {
 fn oversized_delta_is_not_buffered() {
     let mut fixture = ReplicationFixture::new();
     let a = fixture.with_a();
-    let longest = (0..30).map(put).collect();
+    let longest = (0..20).map(put).collect();
     let actions = fixture.receive(&delta(&a, 5, longest));
     assert_eq!(actions.notices, [ReplicationNotice::Gap]);
     let longer = (0..60).map(put).collect();
