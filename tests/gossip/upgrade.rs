@@ -3,14 +3,17 @@
 //! Each stage replaces the program of one member, while the others get queries and changes.
 
 mod settings;
+mod sources;
 
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::{env, fs};
 
 use anyhow::{Context as _, ensure};
 use portolan_testkit::client::LoadGenerator;
 use portolan_testkit::cluster::{AnswerBounds, ExpectedRecords, TestCluster, TestNode};
+use portolan_testkit::process::free_port;
 use portolan_testkit::wait::TEST_TIMEOUT;
 use tempfile::TempDir;
 
@@ -20,13 +23,14 @@ use super::fixture::{
     start_load, with_dead_hold, with_state,
 };
 use super::topology::separate_all;
+use crate::cli::fixture::run_to_completion;
 
 /// The environment variable with the path of the release's binary.
 const RELEASE: &str = "PORTOLAN_RELEASE";
 
 const MEMBERS: usize = 3;
 
-/// A name that every member has.
+/// The name of a container that every member has.
 const SHARED: &str = "shared.cluster.test";
 
 /// The start of the names that the stage after their creation removes.
@@ -37,6 +41,7 @@ const BRIEF: &str = "brief-";
 fn a_cluster_is_upgraded_and_goes_back_with_no_wrong_answer_and_no_lost_setting()
 -> anyhow::Result<()> {
     let mut upgrade = RollingUpgrade::new(on_loopback(MEMBERS)?)?;
+    upgrade.enable_commands()?;
     let mut settings = SettingChanges::configure(&mut upgrade.cluster)?;
     upgrade.start()?;
     settings::add_test_client(&upgrade)?;
@@ -56,11 +61,16 @@ fn a_cluster_is_upgraded_and_goes_back_with_no_wrong_answer_and_no_lost_setting(
 fn without_a_secret_members_in_other_subnets_keep_all_names_both_ways() -> anyhow::Result<()> {
     let mut upgrade = RollingUpgrade::new(on_hosts(MEMBERS)?)?;
     separate_all(&mut upgrade.cluster)?;
-    set_seeds(&mut upgrade.cluster, &["10.99.0.1"]);
+    set_seeds(
+        &mut upgrade.cluster,
+        &["10.99.0.1", "10.99.0.2", "10.99.0.3"],
+    );
     upgrade.start()?;
     for other in ["node2", "node3"] {
         await_stored_host(upgrade.state.path(), upgrade.cluster.node(0), other)?;
     }
+    // From its restart on, only its stored hosts make the first member admit the others.
+    set_seeds(&mut upgrade.cluster, &["10.99.0.1"]);
     for stage in upgrade.stages() {
         let loads = upgrade.run(&stage, |_, _| Ok(()))?;
         upgrade.finish(loads)?;
@@ -74,6 +84,8 @@ struct RollingUpgrade {
     release: PathBuf,
     /// The answers that all members must give once the changes so far have arrived.
     expected: ExpectedRecords,
+    /// The names that lead to all members.
+    shared_names: Vec<&'static str>,
     /// A directory with a link to the program of each member.
     links: TempDir,
     state: TempDir,
@@ -109,9 +121,18 @@ impl RollingUpgrade {
             cluster,
             release,
             expected,
+            shared_names: vec![SHARED],
             links,
             state,
         })
+    }
+
+    /// Gives each member on loopback a port of its own, which names the socket for its commands.
+    fn enable_commands(&mut self) -> anyhow::Result<()> {
+        for node in self.cluster.nodes_mut() {
+            node.move_to(free_port())?;
+        }
+        Ok(())
     }
 
     fn start(&mut self) -> anyhow::Result<()> {
@@ -143,9 +164,11 @@ impl RollingUpgrade {
         let others = self.cluster.all_but(stage.member);
         // The held address of the stopped member yields to those of the others.
         let mut required = self.expected.clone();
-        required.withdraw(SHARED);
-        for &member in &others {
-            required.add(SHARED, self.cluster.node(member).settings.host_ip);
+        for name in &self.shared_names {
+            required.withdraw(name);
+            for &member in &others {
+                required.add(name, self.cluster.node(member).settings.host_ip);
+            }
         }
         let bounds = AnswerBounds::exactly(self.expected.clone());
         bounds.set(required, self.expected.clone());
@@ -225,6 +248,24 @@ impl RollingUpgrade {
         self.cluster
             .settle(&self.cluster.all(), &self.expected, TEST_TIMEOUT)
             .map(drop)
+    }
+
+    /// Runs a command that must succeed with the member's own program, and returns its output.
+    fn command(&self, member: usize, line: &str) -> anyhow::Result<String> {
+        let port = self.cluster.node(member).host().dns.port();
+        let mut command = Command::new(self.program(member));
+        command
+            .args(line.split(' '))
+            .args(["--at", &format!("portolan/{port}")]);
+        let ended = run_to_completion(command, "")?;
+        ended
+            .ensure_code(0)
+            .with_context(|| format!("{line} on member {member}"))?;
+        Ok(ended.stdout)
+    }
+
+    fn is_upgraded(&self, member: usize) -> anyhow::Result<bool> {
+        Ok(fs::read_link(self.program(member))? != self.release)
     }
 
     fn program(&self, member: usize) -> PathBuf {

@@ -246,31 +246,6 @@ fn a_released_member_serves_and_withdraws_the_names_of_traefiks_files() -> anyho
 }
 
 #[test]
-#[ignore = "needs the released version: just old-member"]
-fn a_released_member_keeps_a_public_name_until_its_upgrade() -> anyhow::Result<()> {
-    let upstream = start_upstream(0)?;
-    let mut members = Members::new()?;
-    members.add_records_and_forwarding(upstream.addr());
-    members.set_program(1, &released_binary()?)?;
-    members.cluster.start()?;
-    members.output(0, "record set www.example.org --public")?;
-    members.output(0, "record set *.example.org A 10.0.0.1")?;
-    members.expect(1, &[("www.example.org", A, "10.0.0.1")])?;
-
-    for node in members.cluster.nodes_mut() {
-        node.stop()?;
-    }
-    members.set_program(1, Path::new(BINARY))?;
-    members.cluster.node_mut(1).start()?;
-    members.cluster.node(1).await_ready()?;
-    let expectations = [
-        ("wiki.example.org", A, "10.0.0.1"),
-        ("www.example.org", A, PUBLIC_ADDRESS),
-    ];
-    members.expect(1, &expectations)
-}
-
-#[test]
 #[ignore = "needs namespaces, ip"]
 fn traefiks_names_point_to_the_detected_address_of_the_host() -> anyhow::Result<()> {
     let namespace = NetworkNamespace::new()?;

@@ -2,18 +2,15 @@
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
-use std::process::Command;
 
 use anyhow::{Context as _, ensure};
 use portolan_testkit::cluster::TestCluster;
-use portolan_testkit::process::free_port;
 use portolan_testkit::wait::eventually;
 use serde_json::Value;
 
 use super::{BRIEF, MEMBERS, RollingUpgrade, tag};
 use crate::blocklist::fixture::respond;
 use crate::blocklist::nginx::ListServer;
-use crate::cli::fixture::run_to_completion;
 use crate::dns::upstream::ScriptedUpstream;
 
 const BLOCKED: Ipv4Addr = Ipv4Addr::UNSPECIFIED;
@@ -35,8 +32,6 @@ impl SettingChanges {
     pub(super) fn configure(cluster: &mut TestCluster) -> anyhow::Result<Self> {
         let upstream = ScriptedUpstream::start(respond)?;
         for node in cluster.nodes_mut() {
-            // The port names the socket for commands, so it must differ from those of other tests.
-            node.move_to(free_port())?;
             node.settings.set("CLUSTER_SECRET", "a5d1c07e93b2f846");
             node.settings.property("fallthrough example.org");
             node.settings.directives.extend([
@@ -62,16 +57,18 @@ impl SettingChanges {
         member: usize,
     ) -> anyhow::Result<()> {
         let own = tag(stage, member);
-        command(upgrade, member, &format!("group set {own}"))?;
+        upgrade.command(member, &format!("group set {own}"))?;
         let client = format!("client set {own} 10.9.{stage}.{member} --group {own}");
-        command(upgrade, member, &client)?;
+        upgrade.command(member, &client)?;
         self.lists.put(&own, format!("{own}-list.example.org\n"))?;
 
         let mut apply = |label: String, line: &str, answer| {
             let name = format!("{label}.example.org");
             upgrade.expected.withdraw(&name);
             upgrade.expected.add(&name, answer);
-            command(upgrade, member, &line.replace("NAME", &name)).map(drop)
+            upgrade
+                .command(member, &line.replace("NAME", &name))
+                .map(drop)
         };
         let list = format!(
             "block list add {} --except-group {own}",
@@ -140,8 +137,8 @@ impl SettingChanges {
 
 /// Puts the addresses from which the test queries into the group `kids`.
 pub(super) fn add_test_client(upgrade: &RollingUpgrade) -> anyhow::Result<()> {
-    command(upgrade, 0, "group set kids")?;
-    command(upgrade, 0, "client set test 127.0.0.0/8 --group kids")?;
+    upgrade.command(0, "group set kids")?;
+    upgrade.command(0, "client set test 127.0.0.0/8 --group kids")?;
     for member in 1..MEMBERS {
         eventually(|| {
             let settings = read_settings(upgrade, member)?;
@@ -157,7 +154,7 @@ pub(super) fn check_requests(upgrade: &RollingUpgrade, stage: usize) -> anyhow::
     let cluster = &upgrade.cluster;
     for member in 0..MEMBERS {
         eventually(|| {
-            let status = command(upgrade, member, "status --all")?;
+            let status = upgrade.command(member, "status --all")?;
             ensure!(!status.contains("Not reporting"), "{status}");
             let (_, page) = cluster.node(member).get("/cluster")?;
             let is_well = page.contains("members are in sync") && !page.contains("not reporting");
@@ -171,9 +168,9 @@ pub(super) fn check_requests(upgrade: &RollingUpgrade, stage: usize) -> anyhow::
             let flushed = format!("1 cache entry removed on {}", node.settings.name);
             eventually(|| {
                 node.query(&name)?;
-                let output = command(upgrade, member, &format!("flush {name}"))?;
+                let output = upgrade.command(member, &format!("flush {name}"))?;
                 ensure!(output.contains(&flushed), "{output}");
-                let log = command(upgrade, member, &format!("queries {name}"))?;
+                let log = upgrade.command(member, &format!("queries {name}"))?;
                 let is_entry = |line: &str| line.contains(&name) && line.contains("forwarded");
                 ensure!(log.lines().any(is_entry), "{log}");
                 Ok(())
@@ -184,24 +181,10 @@ pub(super) fn check_requests(upgrade: &RollingUpgrade, stage: usize) -> anyhow::
 }
 
 fn read_settings(upgrade: &RollingUpgrade, member: usize) -> anyhow::Result<Settings> {
-    let backup: Value = serde_json::from_str(&command(upgrade, member, "backup -")?)?;
+    let backup: Value = serde_json::from_str(&upgrade.command(member, "backup -")?)?;
     let settings = backup["settings"].as_array().context("no settings")?;
     let entries = settings
         .iter()
         .map(|setting| (setting["key"].to_string(), setting["value"].clone()));
     Ok(entries.collect())
-}
-
-/// Runs a command that must succeed with the member's own program, and returns its output.
-fn command(upgrade: &RollingUpgrade, member: usize, line: &str) -> anyhow::Result<String> {
-    let port = upgrade.cluster.node(member).host().dns.port();
-    let mut command = Command::new(upgrade.program(member));
-    command
-        .args(line.split(' '))
-        .args(["--at", &format!("portolan/{port}")]);
-    let ended = run_to_completion(command, "")?;
-    ended
-        .ensure_code(0)
-        .with_context(|| format!("{line} on member {member}"))?;
-    Ok(ended.stdout)
 }
