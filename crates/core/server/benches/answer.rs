@@ -127,7 +127,7 @@ fn responder(size: u32) -> QueryBatchResponder {
         },
         fallthrough_unsupported: false,
         unknown: UnknownNameAction::NxDomain,
-        origin: portolan_server::NameOrigin::Written,
+        origin: portolan_server::LayerOrigin::Written,
         forwarded: ForwardedZones::default(),
         negative_ttl: 5,
         networks: None,

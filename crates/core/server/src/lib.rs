@@ -59,7 +59,7 @@ pub use local::forwarded::ForwardedZones;
 pub use local::networks::{ClientNetworks, HostNetworks};
 pub use local::rotation::RoundRobinCounters;
 pub use local::rules::PassReason;
-pub use local::{LocalRecordLayer, NameOrigin};
+pub use local::{LayerOrigin, LocalRecordLayer};
 pub use metrics::totals::QueryTotals;
 pub use metrics::{ServerBlockMetrics, ServerMetrics};
 pub use pipeline::answerer::Answerer;

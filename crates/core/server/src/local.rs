@@ -31,8 +31,8 @@ pub struct LocalRecordLayer {
     pub fallthrough_unsupported: bool,
     /// The response to an unknown name that does not fall through.
     pub unknown: UnknownNameAction,
-    /// The way in which its names came to be, which decides whether its held records yield to generated names.
-    pub origin: NameOrigin,
+    /// The origin of its names, which decides whether its held records yield to generated names.
+    pub origin: LayerOrigin,
     /// The zones of the block's `forward` directives.
     pub forwarded: ForwardedZones,
     /// The negative-caching TTL, in seconds.
@@ -42,14 +42,16 @@ pub struct LocalRecordLayer {
     pub networks: Option<ClientNetworks>,
 }
 
-/// The way in which the names of a layer came to be.
+/// The origin of the names of a layer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum NameOrigin {
+pub enum LayerOrigin {
     /// Someone has written them, for example in a label.
     Written,
     /// They belong to sites or other items that the members share. The container behind a site often has the
     /// same name from a pattern, and runs all along, so it does not take over while the site is held.
     Shared,
+    /// They are such names of other members. The layer has the settings of an earlier one.
+    Received,
     /// They are generated from patterns. Such a layer comes after the others, but takes precedence over held
     /// records that were written, because their container has probably moved.
     Derived,
@@ -116,6 +118,13 @@ impl<'a> LocalLookupResult<'a> {
     }
 }
 
+impl LayerOrigin {
+    /// Returns whether the names are shared, by this member or by others.
+    pub fn is_shared(self) -> bool {
+        matches!(self, Self::Shared | Self::Received)
+    }
+}
+
 impl LocalRecordLayer {
     /// Returns the directive to which answers from this layer are attributed.
     #[inline]
@@ -127,9 +136,9 @@ impl LocalRecordLayer {
     /// container has the name in the layer of generated names.
     #[inline]
     pub fn is_superseded(&self, layers: &[Self], entries: NameEntries<'_>) -> bool {
-        self.origin == NameOrigin::Written
+        self.origin == LayerOrigin::Written
             && layers.iter().any(|other| {
-                other.origin == NameOrigin::Derived
+                other.origin == LayerOrigin::Derived
                     && entries.is_superseded(self.layer, other.layer)
             })
     }

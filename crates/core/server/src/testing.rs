@@ -117,7 +117,7 @@ pub(crate) fn layer(id: u16) -> LocalRecordLayer {
         },
         fallthrough_unsupported: false,
         unknown: UnknownNameAction::NxDomain,
-        origin: crate::NameOrigin::Written,
+        origin: crate::LayerOrigin::Written,
         forwarded: ForwardedZones::default(),
         negative_ttl: 30,
         networks: None,

@@ -210,7 +210,7 @@ fn routing(families: &ServerMetrics, resolver: &Resolver, port: u16) -> Listener
         },
         fallthrough_unsupported: false,
         unknown: UnknownNameAction::NxDomain,
-        origin: portolan_server::NameOrigin::Written,
+        origin: portolan_server::LayerOrigin::Written,
         forwarded: ForwardedZones::default(),
         negative_ttl: 5,
         networks: None,

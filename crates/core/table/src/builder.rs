@@ -116,7 +116,7 @@ impl TableBuilder {
         let is_known = self.layers.contains_key(&change.layer);
         if is_known {
             let of_layer = self.pending.entry(change.layer).or_default();
-            let is_https = change.source.site_port().map(|port| port.is_https);
+            let is_https = change.source.facts().is_https();
             // An insertion would keep the known key, whose facts may be older.
             of_layer.remove(&change.source);
             of_layer.insert(change.source, PackedRows::new(&change.rows, is_https));

@@ -1,8 +1,8 @@
 //! Per-row provenance: which source asserts which row of a name.
 //!
 //! Usually one source asserts all rows of a name and they match the RRsets exactly; then only that
-//! source's number is stored. Rows that are shared, hidden or have different TTLs are stored
-//! individually.
+//! source's number is stored. Rows that are shared, hidden, marked or have different TTLs are
+//! stored individually.
 
 use portolan_proto::{Name, Rdata};
 use smallvec::SmallVec;

@@ -28,6 +28,8 @@ pub struct ItemPlace {
 pub enum ItemLink {
     /// The item's own names are a web site at this port. One without TLS yields to one with TLS.
     Site(SitePort),
+    /// The same, but the port is a guess, and so decides nothing.
+    ProbableSite(SitePort),
     /// This page describes or manages the item.
     Page(PageUrl),
 }
@@ -67,10 +69,18 @@ impl ItemFacts {
         state: ItemState::Running,
     };
 
-    /// Returns the port, if the item is a web site and that is known.
+    /// Returns the port, or the probable one, if the item is a web site.
     pub fn site_port(&self) -> Option<SitePort> {
         match self.link {
-            Some(ItemLink::Site(port)) => Some(port),
+            Some(ItemLink::Site(port) | ItemLink::ProbableSite(port)) => Some(port),
+            _ => None,
+        }
+    }
+
+    /// Returns whether the item has TLS, if it is a web site and that is certain.
+    pub fn is_https(&self) -> Option<bool> {
+        match self.link {
+            Some(ItemLink::Site(port)) => Some(port.is_https),
             _ => None,
         }
     }

@@ -91,6 +91,14 @@ impl NameHistory {
         self.is_incomplete.load(Ordering::Acquire)
     }
 
+    /// Returns whether no answer can depend on it.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.removed.is_empty()
+            && self.removed_wildcards.is_empty()
+            && self.parents.is_empty()
+            && !self.is_incomplete()
+    }
+
     pub(crate) fn recall(&self, names: &EarlierNames) {
         if let EarlierNames::Known(names) = names {
             for name in names {

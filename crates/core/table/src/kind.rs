@@ -92,7 +92,7 @@ pub struct HoldWords {
 }
 
 impl SourceKind {
-    /// The word of containers, about whose names the cluster knows more than about others.
+    /// The word of containers. The cluster needs it to report collisions between their generated names.
     pub const CONTAINER_WORD: &str = "container";
 
     /// A file with one entry on each line. Other kinds start from this one, and replace what differs.

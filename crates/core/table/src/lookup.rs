@@ -48,6 +48,21 @@ pub struct WildcardMatch<'s> {
 }
 
 impl<'s> WildcardMatch<'s> {
+    /// Returns whether it answers in place of a wildcard in an earlier layer: it is more specific, or it is
+    /// the same site with TLS where that has none.
+    #[inline]
+    pub fn outranks(&self, earlier: &Self) -> bool {
+        if self.parent_length != earlier.parent_length {
+            return self.parent_length > earlier.parent_length;
+        }
+        self.is_https() == Some(true) && earlier.is_https() == Some(false)
+    }
+
+    fn is_https(&self) -> Option<bool> {
+        let mut copies = self.entries.of_kind(ShardEntryKind::Wildcard);
+        copies.next()?.is_https
+    }
+
     /// Returns the wildcard's result for a type.
     #[inline]
     pub fn lookup(&self, qtype: Rtype) -> LayerLookupResult<'s> {

@@ -26,8 +26,9 @@ pub(crate) fn merge(
         .collect();
 
     if let Some(priority) = visible.first().map(SourcedRecord::rank) {
+        let rank = (priority, common_tls(&visible));
         for of_kind in visible.chunk_by(|left, right| left.kind == right.kind) {
-            write_entry(entries, layer, ShardEntryKind::Own, priority, |out| {
+            write_entry(entries, layer, ShardEntryKind::Own, rank, |out| {
                 write_rrset(of_kind, out);
             });
         }
@@ -37,13 +38,22 @@ pub(crate) fn merge(
     claims.len() - visible.len()
 }
 
+/// Returns whether some of `claims` belong to a site with TLS, or all to sites without.
+fn common_tls(claims: &[SourcedRecord<'_>]) -> Option<bool> {
+    let marks = || claims.iter().map(|claim| claim.marks.is_https);
+    if marks().any(|is_https| is_https == Some(true)) {
+        return Some(true);
+    }
+    marks().all(|is_https| is_https.is_some()).then_some(false)
+}
+
 /// Appends the HINFO record that keeps a name without an address in existence.
 fn write_placeholder(entries: &mut Vec<u8>, layer: TableLayerId, ttl: u32) {
     write_entry(
         entries,
         layer,
         ShardEntryKind::Own,
-        RecordPriority::Placeholder,
+        (RecordPriority::Placeholder, None),
         |out| {
             Rrset::write_record(out, Rtype::HINFO, ttl, b"\x0ano address\x00");
         },

@@ -32,7 +32,7 @@ pub(crate) struct PackedRow<'a> {
 }
 
 impl PackedRows {
-    /// Encodes the rows of one source. `is_https` says whether that has TLS, if it is a site.
+    /// Encodes the rows of one source. If the source is a site, `is_https` says whether it has TLS.
     pub(crate) fn new(rows: &[RecordRow], is_https: Option<bool>) -> Self {
         let length = rows
             .iter()

@@ -16,23 +16,23 @@ pub struct RecordRow {
     pub rdata: Rdata,
     /// The TTL in seconds, 0..=2147483647.
     pub ttl: u32,
-    /// Its rank among the records that other sources have for the name.
+    /// The state that decides its rank among the records of other sources for the name.
     pub state: RowState,
 }
 
 /// The state of a row, from which its [priority](crate::RecordPriority) follows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RowState {
-    /// What its source last knew.
+    /// Whether its address worked when its source last knew.
     pub standing: RowStanding,
-    /// The reason why it is only the last known row, if it is.
+    /// The reason why the row is held, if it is.
     pub hold: Option<HoldReason>,
 }
 
 /// Whether the address of a row is expected to work.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum RowStanding {
-    /// It is.
+    /// It is expected to work.
     #[default]
     Active,
     /// It is a fallback, such as the address of a container that does not run.
@@ -78,13 +78,21 @@ pub enum WildcardDepth {
 }
 
 /// The way in which the members of a cluster combine the names of a layer. It also gives their rank: on every
-/// member, the names of the first variant take precedence over those of the second.
+/// member, the names of a variant take precedence over those of the later ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Sharing {
     /// A member that has a name itself answers with only its own addresses, as Joyride does.
     OwnFirst,
     /// A name that several members have gets the addresses of all.
     Joined,
+    /// The same, but its names also yield to those that patterns generate. This suits machines, which often have
+    /// the name of the service that they run.
+    Last,
+}
+
+impl Sharing {
+    /// All variants, in their order.
+    pub const ALL: [Self; 3] = [Self::OwnFirst, Self::Joined, Self::Last];
 }
 
 /// The complete new set of rows of one source, which replaces all its previous rows.

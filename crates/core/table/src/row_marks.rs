@@ -1,4 +1,4 @@
-//! The octet in which the table stores what ranks a row.
+//! The octet in which the table stores the facts that decide the rank of a row.
 
 use crate::{HoldReason, RowStanding, RowState};
 
@@ -16,7 +16,7 @@ const HOLD_SHIFT: u8 = 4;
 
 impl RowMarks {
     pub(crate) fn octet(self) -> u8 {
-        let https = self.is_https.map_or(0, |is_https| 1 + u8::from(is_https));
+        let https = https_bits(self.is_https);
         let hold = self.state.hold.map_or(0, |reason| reason as u8);
         self.state.standing as u8 | https << HTTPS_SHIFT | hold << HOLD_SHIFT
     }
@@ -27,16 +27,27 @@ impl RowMarks {
             1 => RowStanding::Standby,
             _ => RowStanding::Down,
         };
-        let is_https = match octet >> HTTPS_SHIFT & 0b11 {
-            0 => None,
-            1 => Some(false),
-            _ => Some(true),
-        };
+        let is_https = read_https_bits(octet >> HTTPS_SHIFT);
         let hold = HoldReason::from_number(octet >> HOLD_SHIFT);
         Self {
             state: RowState { standing, hold },
             is_https,
         }
+    }
+}
+
+/// Encodes whether a site has TLS in two bits.
+pub(crate) fn https_bits(is_https: Option<bool>) -> u8 {
+    is_https.map_or(0, |is_https| 1 + u8::from(is_https))
+}
+
+/// Decodes the lowest two bits of `bits`.
+#[inline]
+pub(crate) fn read_https_bits(bits: u8) -> Option<bool> {
+    match bits & 0b11 {
+        0 => None,
+        1 => Some(false),
+        _ => Some(true),
     }
 }
 

@@ -25,6 +25,7 @@ use portolan_proto::{RrsetRef, are_equal};
 
 use crate::TableLayerId;
 use crate::claim::RecordPriority;
+use crate::row_marks::{https_bits, read_https_bits};
 
 /// A read-only view of one encoded shard of the record table.
 #[derive(Clone, Copy, Debug, Default)]
@@ -41,6 +42,8 @@ pub(crate) struct ShardEntry<'a> {
     pub(crate) kind: ShardEntryKind,
     /// The priority of the records, which matters only for the owner's own ones.
     pub(crate) priority: RecordPriority,
+    /// Whether they belong to a site with TLS, or only to sites without. It is `None` otherwise.
+    pub(crate) is_https: Option<bool>,
     /// The RRset, which has no records for [`ShardEntryKind::Empty`].
     pub(crate) rrset: RrsetRef<'a>,
 }
@@ -72,6 +75,9 @@ pub(crate) enum ShardRecordProvenance {
 
 /// The number of bits for an entry's kind. The rest of their octet contains its priority.
 const KIND_BITS: u8 = 2;
+
+/// The position of the bits about TLS in the same octet, above the three of the priority.
+const HTTPS_SHIFT: u8 = KIND_BITS + 3;
 
 impl<'a> ShardView<'a> {
     /// Wraps an encoded shard. An empty slice is a shard without names.
@@ -310,7 +316,8 @@ impl<'a> ShardEntrySlice<'a> {
             Some(ShardEntry {
                 layer,
                 kind: ShardEntryKind::read(octet & ((1 << KIND_BITS) - 1)),
-                priority: RecordPriority::read(octet >> KIND_BITS),
+                priority: RecordPriority::read(octet >> KIND_BITS & 0b111),
+                is_https: read_https_bits(octet >> HTTPS_SHIFT),
                 rrset: RrsetRef::from_wire(entry.get(ENTRY_HEADER_LEN..)?),
             })
         })
@@ -373,11 +380,12 @@ pub(crate) fn write_entry(
     entries: &mut Vec<u8>,
     layer: TableLayerId,
     kind: ShardEntryKind,
-    priority: RecordPriority,
+    (priority, is_https): (RecordPriority, Option<bool>),
     write: impl FnOnce(&mut Vec<u8>),
 ) {
     entries.extend_from_slice(&layer.0.to_le_bytes());
-    entries.extend_from_slice(&[kind.octet() | (priority as u8) << KIND_BITS, 0, 0]);
+    let rank = (priority as u8) << KIND_BITS | https_bits(is_https) << HTTPS_SHIFT;
+    entries.extend_from_slice(&[kind.octet() | rank, 0, 0]);
     let start = entries.len();
     write(entries);
     let length = u16::try_from(entries.len() - start).expect("an RRset fits a message");

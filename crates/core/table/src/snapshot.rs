@@ -28,6 +28,8 @@ pub struct TableSnapshot {
     histories: Box<[Arc<NameHistory>]>,
     /// Those of `layers` that have wildcards.
     wildcard_layers: Box<[LayerLookupParams]>,
+    /// A bit for each layer that is [in use](Self::is_used), at its ID modulo 64.
+    used_layers: u64,
     groups: [Arc<ShardGroup>; GROUPS],
 }
 
@@ -39,6 +41,8 @@ pub(crate) struct LayerLookupParams {
     /// The wire length of the shortest name with a wildcard below it, if there are wildcards. The
     /// search for a wildcard skips shorter names.
     pub(crate) shortest_wildcard_parent: Option<usize>,
+    /// Whether it has names or a history.
+    pub(crate) is_used: bool,
 }
 
 /// The shard that a name hashes to and its sort key (tag) there, which are the same in every
@@ -87,6 +91,7 @@ impl TableSnapshot {
             layers: Box::default(),
             histories: Box::default(),
             wildcard_layers: Box::default(),
+            used_layers: 0,
             groups: std::array::from_fn(|_| Arc::clone(&group)),
         }
     }
@@ -103,6 +108,13 @@ impl TableSnapshot {
     pub fn history(&self, layer: TableLayerId) -> Option<&NameHistory> {
         let index = self.layers.binary_search_by_key(&layer, |params| params.id);
         self.histories.get(index.ok()?).map(Arc::as_ref)
+    }
+
+    /// Returns `false` only for a layer that has neither names nor a history. A member of a cluster has several
+    /// that usually stay so, and queries skip them at almost no cost.
+    #[inline]
+    pub fn is_used(&self, layer: TableLayerId) -> bool {
+        self.used_layers & layer_bit(layer) != 0
     }
 
     /// Returns how many labels the wildcards of a layer match, or `None` if the layer does not exist.
@@ -194,6 +206,7 @@ impl TableSnapshot {
             layers: Box::default(),
             histories: Box::default(),
             wildcard_layers: Box::default(),
+            used_layers: 0,
             groups: self.groups.clone(),
         }
     }
@@ -213,6 +226,10 @@ impl TableSnapshot {
                 .filter(|params| params.shortest_wildcard_parent.is_some())
                 .copied()
                 .collect(),
+            used_layers: layers
+                .iter()
+                .filter(|params| params.is_used)
+                .fold(0, |bits, params| bits | layer_bit(params.id)),
             layers,
             histories,
             groups: draft.groups.clone(),
@@ -311,6 +328,11 @@ impl TableSnapshot {
             .count();
         (groups.len(), blocks)
     }
+}
+
+#[inline]
+fn layer_bit(layer: TableLayerId) -> u64 {
+    1 << (layer.0 % 64)
 }
 
 /// Finds a layer in a list that is ordered by ID.

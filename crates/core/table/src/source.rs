@@ -5,7 +5,7 @@ use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
-use crate::{ItemFacts, SitePort, SourceDetails, SourceGroupKind, SourceKind, SourceOrigin};
+use crate::{ItemFacts, SourceDetails, SourceGroupKind, SourceKind, SourceOrigin};
 
 /// The origin of a set of rows, such as a container or a hosts file. Only a source itself can
 /// change or withdraw its rows.
@@ -96,11 +96,14 @@ impl RecordSource {
         }
     }
 
-    /// Returns the port, if the source is a web site and that is known.
-    pub fn site_port(&self) -> Option<SitePort> {
+    /// Returns the facts, as far as they are known.
+    pub fn facts(&self) -> &ItemFacts {
         match self {
-            Self::Local(source) => source.facts().site_port(),
-            Self::Remote { origin, .. } => origin.0.item.as_ref()?.facts.site_port(),
+            Self::Local(source) => source.facts(),
+            Self::Remote { origin, .. } => match &origin.0.item {
+                Some(item) => &item.facts,
+                None => ItemFacts::NONE,
+            },
         }
     }
 
@@ -154,7 +157,7 @@ impl LocalSource {
         }
     }
 
-    /// Names the source in logs and in messages to other members.
+    /// Names the source in logs, and for members that lack its item or do not know its kind.
     pub fn title(&self) -> String {
         (self.kind.title)(self)
     }

@@ -1,7 +1,7 @@
 //! The rules that decide which local name answers a question. They hold for all sources alike.
 //!
 //! 1. The most specific name wins: an exact name, and else the longest wildcard. Between equal names, the
-//!    order of the layers decides.
+//!    order of the layers decides, except that a wildcard site without TLS yields to one with TLS.
 //! 2. A zone that `forward` names is exempt from the wildcards above it.
 //! 3. With `fallthrough`, the types that a public name lacks are left to the upstreams, unless they describe
 //!    its address.
@@ -13,7 +13,7 @@ use portolan_table::{
     LayerLookupResult, NameEntries, TableLayerId, TableSnapshot, WildcardDepth, WildcardMatch,
 };
 
-use super::LocalRecordLayer;
+use super::{LayerOrigin, LocalRecordLayer};
 
 /// The most specific local name for a question.
 #[derive(Clone, Copy, Debug)]
@@ -51,7 +51,7 @@ impl<'l, 's> NameMatch<'l, 's> {
         qtype: Rtype,
     ) -> Option<Self> {
         if !entries.is_empty() {
-            for layer in layers {
+            for layer in used(layers, snapshot) {
                 let found = entries.lookup(layer.layer, qtype);
                 if !matches!(found, LayerLookupResult::Unknown)
                     && layer.source.serves(qname, qtype)
@@ -79,9 +79,9 @@ impl<'l, 's> NameMatch<'l, 's> {
         qtype: Rtype,
     ) -> Option<Self> {
         let mut longest: Option<(&LocalRecordLayer, WildcardMatch<'_>)> = None;
-        for layer in layers {
+        for layer in used(layers, snapshot) {
             if let Some(wildcard) = matching_wildcard(snapshot, layer.layer, qname)
-                && longest.is_none_or(|(_, other)| other.parent_length < wildcard.parent_length)
+                && longest.is_none_or(|(_, other)| wildcard.outranks(&other))
                 && layer.source.serves(qname, qtype)
             {
                 longest = Some((layer, wildcard));
@@ -142,6 +142,15 @@ impl<'l, 's> NameMatch<'l, 's> {
     }
 }
 
+/// Iterates over the layers that may have names or a history.
+#[inline]
+pub(super) fn used<'l>(
+    layers: &'l [LocalRecordLayer],
+    snapshot: &TableSnapshot,
+) -> impl Iterator<Item = &'l LocalRecordLayer> {
+    layers.iter().filter(|layer| snapshot.is_used(layer.layer))
+}
+
 /// Returns the first layer that ends a query for a name that no layer has.
 #[inline]
 pub(super) fn denying_layer<'l>(
@@ -150,7 +159,9 @@ pub(super) fn denying_layer<'l>(
     qtype: Rtype,
 ) -> Option<&'l LocalRecordLayer> {
     layers.iter().find(|layer| {
-        !layer.source.falls_through(qname, qtype) && layer.source.serves(qname, qtype)
+        layer.origin != LayerOrigin::Received
+            && !layer.source.falls_through(qname, qtype)
+            && layer.source.serves(qname, qtype)
     })
 }
 

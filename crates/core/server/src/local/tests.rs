@@ -73,7 +73,7 @@ fn a_derived_name_yields_to_explicit_names_but_not_to_wildcards() {
         (2, "below.n.test", a(9)),
     ];
     let derived = LocalRecordLayer {
-        origin: NameOrigin::Derived,
+        origin: LayerOrigin::Derived,
         ..layer(2)
     };
     let layers = [layer(0), layer(1), derived];

@@ -8,6 +8,7 @@ use portolan_proto::{HEADER_LEN, Message, Qname, Rcode, Rtype, Section};
 use portolan_table::TableSnapshot;
 
 use super::is_unknown;
+use super::rules::used;
 use crate::LocalRecordLayer;
 
 /// The kind of answer whose TTL is in question.
@@ -116,7 +117,7 @@ impl<'a> LimitedAnswer<'a> {
             });
 
         let mut limit = u32::MAX;
-        for layer in self.layers {
+        for layer in used(self.layers, self.snapshot) {
             let Some(history) = self.snapshot.history(layer.layer) else {
                 continue;
             };

@@ -116,6 +116,7 @@ impl TableLayerState {
     pub(super) fn lookup_params(&self, id: TableLayerId) -> LayerLookupParams {
         LayerLookupParams {
             id,
+            is_used: self.names > 0 || !self.history.is_empty(),
             wildcard_depth: self.options.wildcard_depth,
             shortest_wildcard_parent: self.wildcards.keys().next().copied(),
         }

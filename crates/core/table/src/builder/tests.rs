@@ -34,6 +34,25 @@ fn a_site_without_tls_yields_to_one_with_tls_even_if_that_is_held() {
 }
 
 #[test]
+fn a_layer_is_used_once_it_has_had_or_expects_a_name() {
+    let (table, mut builder) = table();
+    let expecting = TableLayerId(9);
+    builder.add_layer(expecting, TableLayerOptions::default());
+    let mut update = site("a", "192.0.2.1", None);
+    let used = [update.layer, expecting];
+    builder.publish();
+    assert_eq!(used.map(|layer| table.load().is_used(layer)), [false; 2]);
+
+    builder.apply(update.clone());
+    builder.publish();
+    update.rows.clear();
+    builder.apply(update);
+    builder.expect_name(expecting, &name("b.example"));
+    builder.publish();
+    assert_eq!(used.map(|layer| table.load().is_used(layer)), [true; 2]);
+}
+
+#[test]
 fn a_source_gets_its_new_facts_although_its_rows_stay() {
     let (_, mut builder) = table();
     builder.apply(site("a", "192.0.2.1", None));
@@ -42,7 +61,7 @@ fn a_source_gets_its_new_facts_although_its_rows_stay() {
     builder.apply(site("a", "192.0.2.1", Some(true)));
     builder.publish();
     let rows = builder.explain(&"a.example".parse().unwrap());
-    assert!(rows[0].source.site_port().unwrap().is_https);
+    assert_eq!(rows[0].source.facts().is_https(), Some(true));
     assert_eq!(builder.stats().sources, 1);
 }
 

@@ -1,6 +1,6 @@
 //! Writing of pending changes into the shards of the draft.
 
-use portolan_proto::{Name, RrsetRef, is_reverse};
+use portolan_proto::{Name, is_reverse};
 
 use super::TableBuilder;
 use super::layer::{RowCounts, TableLayerState};
@@ -11,7 +11,8 @@ use crate::claim::{
 use crate::merge::{hidden_reasons, merge};
 use crate::packed::{PackedRow, PackedRows};
 use crate::shard::{
-    ShardEdit, ShardEntryKind, ShardEntrySlice, ShardRecordProvenance, ShardView, write_entry,
+    ShardEdit, ShardEntry, ShardEntryKind, ShardEntrySlice, ShardRecordProvenance, ShardView,
+    write_entry,
 };
 use crate::snapshot::NameHashSlot;
 use crate::{NameChange, TableLayerId, wire};
@@ -288,9 +289,15 @@ impl TableBuilder {
     ) -> Vec<u8> {
         let mut entries = Vec::new();
         for entry in old_entries.of_layer(id).of_kind(ShardEntryKind::Own) {
-            write_entry(&mut entries, id, entry.kind, entry.priority, |out| {
-                out.extend_from_slice(entry.rrset.as_wire());
-            });
+            write_entry(
+                &mut entries,
+                id,
+                entry.kind,
+                (entry.priority, entry.is_https),
+                |out| {
+                    out.extend_from_slice(entry.rrset.as_wire());
+                },
+            );
         }
         if !layer.has_below(name) {
             return entries;
@@ -304,7 +311,7 @@ impl TableBuilder {
         {
             let wildcard_entries = self.draft.layer_entries(id, wildcard.as_wire());
             for entry in wildcard_entries.of_kind(ShardEntryKind::Own) {
-                write_wildcard_copy(&mut entries, id, entry.rrset);
+                write_wildcard_copy(&mut entries, id, entry);
             }
         }
         entries
@@ -522,7 +529,7 @@ impl<'a> TableLayerWriter<'a> {
             .of_layer(self.id)
             .of_kind(ShardEntryKind::Wildcard)
         {
-            write_wildcard_copy(entries, self.id, entry.rrset);
+            write_wildcard_copy(entries, self.id, entry);
         }
     }
 
@@ -622,20 +629,20 @@ fn write_empty_marker(entries: &mut Vec<u8>, layer: TableLayerId) {
         entries,
         layer,
         ShardEntryKind::Empty,
-        RecordPriority::Active,
+        (RecordPriority::Active, None),
         |_| {},
     );
 }
 
 /// Appends an RRset of the wildcard directly below a name to that name's encoded entries.
-fn write_wildcard_copy(entries: &mut Vec<u8>, layer: TableLayerId, rrset: RrsetRef<'_>) {
+fn write_wildcard_copy(entries: &mut Vec<u8>, layer: TableLayerId, wildcard: ShardEntry<'_>) {
     write_entry(
         entries,
         layer,
         ShardEntryKind::Wildcard,
-        RecordPriority::Active,
+        (RecordPriority::Active, wildcard.is_https),
         |out| {
-            out.extend_from_slice(rrset.as_wire());
+            out.extend_from_slice(wildcard.rrset.as_wire());
         },
     );
 }

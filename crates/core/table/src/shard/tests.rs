@@ -268,7 +268,7 @@ fn edit(tag: u16, owner: &str, layers: &[u16]) -> ShardEdit {
             &mut entries,
             TableLayerId(*layer),
             ShardEntryKind::Own,
-            RecordPriority::Active,
+            (RecordPriority::Active, None),
             |out| {
                 out.extend_from_slice(set.borrowed().as_wire());
             },
