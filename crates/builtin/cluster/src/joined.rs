@@ -1,8 +1,8 @@
 //! Decides which layer gets the rows that another member shares.
 //!
 //! All rows of one name and one rank must meet in one layer, where the table merges them. So they go to a joined
-//! layer of this member if that has the name, and otherwise to a receiving layer. Exact names take the one whose
-//! wildcards match one label, whichever layer they come from. In the other, they would hide a wildcard above them.
+//! layer of this member if that has the name, and otherwise to a receiving layer. An exact name always goes to the
+//! receiving layer whose wildcards match one label. In the other one, it would hide a wildcard from the names below it.
 
 use std::collections::HashSet;
 
@@ -14,6 +14,7 @@ use portolan_table::{RecordRow, Sharing, TableLayerId, WildcardDepth};
 pub struct ReceivingLayers {
     own_first: LayersByDepth,
     joined: LayersByDepth,
+    last: LayersByDepth,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -30,6 +31,7 @@ pub(crate) struct JoinedNames(pub(crate) Vec<JoinedLayer>);
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct JoinedLayer {
     pub(crate) layer: TableLayerId,
+    pub(crate) sharing: Sharing,
     pub(crate) wildcard_depth: WildcardDepth,
     pub(crate) names: HashSet<Name>,
 }
@@ -46,18 +48,23 @@ impl ReceivingLayers {
         Some(Self {
             own_first: by_depth(Sharing::OwnFirst)?,
             joined: by_depth(Sharing::Joined)?,
+            last: by_depth(Sharing::Last)?,
         })
     }
 }
 
 impl JoinedNames {
-    /// Returns the joined layer for a row of another member, whose wildcards have `depth`.
-    pub(crate) fn layer_for(&self, row: &RecordRow, depth: WildcardDepth) -> Option<TableLayerId> {
+    /// Returns the joined layer for a row that another member shares in this way, and with wildcards of this depth.
+    pub(crate) fn layer_for(
+        &self,
+        row: &RecordRow,
+        (sharing, depth): (Sharing, WildcardDepth),
+    ) -> Option<TableLayerId> {
         let has_name = |joined: &&JoinedLayer| {
             joined.names.contains(&row.owner)
                 && (joined.wildcard_depth == depth || !row.owner.is_wildcard())
         };
-        Some(self.0.iter().find(has_name)?.layer)
+        Some(self.of_rank(sharing).find(has_name)?.layer)
     }
 
     /// Divides the rows of one source among the layers that may get them. Each of those gets an entry, so that
@@ -68,11 +75,12 @@ impl JoinedNames {
         (sharing, depth): (Sharing, WildcardDepth),
         receiving: ReceivingLayers,
     ) -> Vec<(TableLayerId, Vec<RecordRow>)> {
-        let (received, joined) = match sharing {
-            Sharing::OwnFirst => (receiving.own_first, &Self::default()),
-            Sharing::Joined => (receiving.joined, self),
+        let received = match sharing {
+            Sharing::OwnFirst => receiving.own_first,
+            Sharing::Joined => receiving.joined,
+            Sharing::Last => receiving.last,
         };
-        let layer_of = |row: &RecordRow| match joined.layer_for(row, depth) {
+        let layer_of = |row: &RecordRow| match self.layer_for(row, (sharing, depth)) {
             Some(layer) => layer,
             None if depth == WildcardDepth::Any && row.owner.is_wildcard() => received.any_depth,
             None => received.one_label,
@@ -82,14 +90,18 @@ impl JoinedNames {
             (layer, of_layer.cloned().collect())
         };
         let any_depth = (depth == WildcardDepth::Any).then_some(received.any_depth);
-        joined
-            .0
-            .iter()
+        self.of_rank(sharing)
             .map(|joined| joined.layer)
             .chain(any_depth)
             .chain([received.one_label])
             .map(part)
             .collect()
+    }
+
+    fn of_rank(&self, sharing: Sharing) -> impl Iterator<Item = &JoinedLayer> {
+        self.0
+            .iter()
+            .filter(move |joined| joined.sharing == sharing)
     }
 }
 
@@ -104,7 +116,8 @@ mod tests {
     }
 
     #[test]
-    fn the_names_of_a_higher_rank_join_no_layer() {
+    fn the_names_of_another_rank_do_not_join_a_layer() {
+        assert_eq!(layers(Sharing::Last, WildcardDepth::One), [31; 4]);
         assert_eq!(
             layers(Sharing::OwnFirst, WildcardDepth::Any),
             [11, 10, 11, 10]
@@ -116,6 +129,7 @@ mod tests {
         let name = |text: &str| text.parse::<Name>().unwrap();
         let joined = JoinedNames(vec![JoinedLayer {
             layer: TableLayerId(1),
+            sharing: Sharing::Joined,
             wildcard_depth: WildcardDepth::Any,
             names: [name("a.example"), name("*.example")].into(),
         }]);

@@ -87,12 +87,13 @@ impl SharedLayers {
         let joined = self
             .layers
             .values()
-            .filter(|layer| layer.sharing == Sharing::Joined && is_in_all_blocks(layer.layer))
+            .filter(|layer| layer.sharing != Sharing::OwnFirst && is_in_all_blocks(layer.layer))
             .map(|layer| {
                 let sources = self.take(layer.layer, &layer.feed.subscribe(Arc::default()));
                 let rows = sources.iter().flat_map(|(_, rows)| rows.iter());
                 JoinedLayer {
                     layer: layer.layer,
+                    sharing: layer.sharing,
                     wildcard_depth: layer.wildcard_depth,
                     names: rows.map(|row| row.owner.clone()).collect(),
                 }

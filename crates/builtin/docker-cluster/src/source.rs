@@ -77,7 +77,7 @@ impl NameSource for DockerClusterSettings {
         };
         let mut layers = Vec::from(roles.map(layer));
         if self.cluster.enabled {
-            for sharing in [Sharing::OwnFirst, Sharing::Joined] {
+            for sharing in Sharing::ALL {
                 let received =
                     [WildcardDepth::One, WildcardDepth::Any].map(|wildcard_depth| SourceLayer {
                         wildcard_depth,

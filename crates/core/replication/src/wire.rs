@@ -83,11 +83,15 @@ const LAYER_KEY_SHIFT: u32 = 43;
 /// The bit in such a key that marks a source whose names a member does not join with its own.
 const OWN_FIRST_KEY_BIT: u64 = 1 << 59;
 
+/// The bit in such a key that marks a source whose names yield to all others.
+const LAST_KEY_BIT: u64 = 1 << 60;
+
 /// Returns the bits that are set in the keys of the sources of a shared layer.
 pub fn shared_key_bits(layer: TableLayerId, sharing: Sharing, depth: WildcardDepth) -> u64 {
     let sharing = match sharing {
         Sharing::OwnFirst => OWN_FIRST_KEY_BIT,
         Sharing::Joined => 0,
+        Sharing::Last => LAST_KEY_BIT,
     };
     let depth = match depth {
         WildcardDepth::Any => 0,
@@ -102,9 +106,10 @@ pub fn shared_layer_of(key: u64) -> Option<(Sharing, WildcardDepth)> {
     if key & SHARED_KEY_BIT == 0 {
         return None;
     }
-    let sharing = match key & OWN_FIRST_KEY_BIT {
+    let sharing = match key & (OWN_FIRST_KEY_BIT | LAST_KEY_BIT) {
         0 => Sharing::Joined,
-        _ => Sharing::OwnFirst,
+        OWN_FIRST_KEY_BIT => Sharing::OwnFirst,
+        _ => Sharing::Last,
     };
     let depth = match key & ONE_LABEL_KEY_BIT {
         0 => WildcardDepth::Any,

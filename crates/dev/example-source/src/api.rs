@@ -54,6 +54,7 @@ const TTL: u32 = 60;
 
 impl MachineApi {
     /// Returns an item for each valid entry, or the problem that the API does not give a list.
+    #[expect(clippy::result_large_err, reason = "it is returned once for each poll")]
     pub(crate) async fn list(self) -> Result<impl Iterator<Item = Item>, Problem> {
         let fetched = timeout(RESPONSE_TIMEOUT, self.fetch()).await;
         match fetched.context("the response is late").flatten() {

@@ -62,7 +62,7 @@ impl NameSource for Machines {
 
     fn layers(&self) -> Vec<SourceLayer> {
         vec![SourceLayer {
-            role: LayerRole::Shared(Sharing::Joined),
+            role: LayerRole::Shared(Sharing::Last),
             ..SourceLayer::default()
         }]
     }

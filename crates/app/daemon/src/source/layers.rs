@@ -2,7 +2,9 @@
 
 use anyhow::Context as _;
 use portolan_config::ServerBlock;
-use portolan_server::{ClientNetworks, ForwardedZones, HostNetworks, LocalRecordLayer, NameOrigin};
+use portolan_server::{
+    ClientNetworks, ForwardedZones, HostNetworks, LayerOrigin, LocalRecordLayer,
+};
 use portolan_source::{ConfiguredSource, LayerRole, SourceUsage};
 use portolan_table::{Sharing, TableLayerId, WildcardDepth};
 
@@ -97,30 +99,34 @@ enum SearchRank {
         is_received: bool,
     },
     Derived,
+    Last {
+        depth: WildcardDepth,
+        is_received: bool,
+    },
 }
 
 impl SearchRank {
     fn of(layer: &RunningLayer) -> Self {
         let is_received = matches!(layer.role, LayerRole::Received(_));
+        let depth = layer.wildcard_depth;
         match layer.role {
             LayerRole::Local | LayerRole::Merged | LayerRole::Absent => Self::OfDirective,
             LayerRole::Shared(sharing) | LayerRole::Received(sharing) => match sharing {
                 Sharing::OwnFirst => Self::OwnFirst { is_received },
-                Sharing::Joined => Self::Joined {
-                    depth: layer.wildcard_depth,
-                    is_received,
-                },
+                Sharing::Joined => Self::Joined { depth, is_received },
+                Sharing::Last => Self::Last { depth, is_received },
             },
             LayerRole::Derived => Self::Derived,
         }
     }
 }
 
-fn name_origin(role: LayerRole) -> NameOrigin {
+fn name_origin(role: LayerRole) -> LayerOrigin {
     match role {
-        LayerRole::Local | LayerRole::Merged | LayerRole::Absent => NameOrigin::Written,
-        LayerRole::Shared(_) | LayerRole::Received(_) => NameOrigin::Shared,
-        LayerRole::Derived => NameOrigin::Derived,
+        LayerRole::Local | LayerRole::Merged | LayerRole::Absent => LayerOrigin::Written,
+        LayerRole::Shared(_) => LayerOrigin::Shared,
+        LayerRole::Received(_) => LayerOrigin::Received,
+        LayerRole::Derived => LayerOrigin::Derived,
     }
 }
 

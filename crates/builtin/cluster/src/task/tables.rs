@@ -6,8 +6,7 @@ use portolan_replication::{
     DERIVED_KEY_BIT, LocalRecordChange, RemoteRecordChange, is_derived, shared_layer_of,
 };
 use portolan_table::{
-    Annotation, RecordChangeBatch, RecordFeedSubscription, RecordSource, Sharing,
-    SourceRecordsUpdate,
+    Annotation, RecordChangeBatch, RecordFeedSubscription, RecordSource, SourceRecordsUpdate,
 };
 use tokio::sync::Notify;
 
@@ -92,10 +91,10 @@ impl ClusterTask {
         }
         let mut moved = self.replication.served_remote_records();
         moved.retain(|change| {
-            let Some((Sharing::Joined, depth)) = shared_layer_of(change.key) else {
+            let Some(shared) = shared_layer_of(change.key) else {
                 return false;
             };
-            let has_moved = |row| before.layer_for(row, depth) != joined.layer_for(row, depth);
+            let has_moved = |row| before.layer_for(row, shared) != joined.layer_for(row, shared);
             change.rows.iter().any(has_moved)
         });
         for layer in &self.tables.layers {

@@ -48,7 +48,7 @@ pub(super) struct RemoteMember {
     pub(super) formers: Vec<MemberId>,
     /// The rate limit on record sets sent to this member.
     pub(super) send_budget: SendBudget,
-    /// The rate limit on their items, which thus take nothing from the records.
+    /// The rate limit on the items of those sets. It is separate, so that items never delay records.
     pub(super) item_budget: SendBudget,
 }
 

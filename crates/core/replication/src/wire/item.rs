@@ -23,6 +23,8 @@ mod link {
     pub(super) const HTTP_SITE: u8 = 1;
     pub(super) const HTTPS_SITE: u8 = 2;
     pub(super) const PAGE: u8 = 3;
+    pub(super) const PROBABLE_HTTP_SITE: u8 = 4;
+    pub(super) const PROBABLE_HTTPS_SITE: u8 = 5;
 }
 
 pub(super) fn encode(item: &OriginItem) -> Box<[u8]> {
@@ -77,28 +79,28 @@ pub(super) fn decode(octets: &[u8]) -> Result<OriginItem, WireError> {
 }
 
 fn encode_link(link: &ItemLink) -> Vec<u8> {
-    match link {
-        ItemLink::Site(port) => {
-            let code = if port.is_https {
-                link::HTTPS_SITE
-            } else {
-                link::HTTP_SITE
-            };
-            [&[code][..], &port.number.to_be_bytes()].concat()
-        }
-        ItemLink::Page(url) => [&[link::PAGE], url.as_str().as_bytes()].concat(),
-    }
+    let (code, port) = match link {
+        ItemLink::Site(port) if port.is_https => (link::HTTPS_SITE, port),
+        ItemLink::Site(port) => (link::HTTP_SITE, port),
+        ItemLink::ProbableSite(port) if port.is_https => (link::PROBABLE_HTTPS_SITE, port),
+        ItemLink::ProbableSite(port) => (link::PROBABLE_HTTP_SITE, port),
+        ItemLink::Page(url) => return [&[link::PAGE], url.as_str().as_bytes()].concat(),
+    };
+    [&[code][..], &port.number.to_be_bytes()].concat()
 }
 
 fn decode_link(octets: &[u8]) -> Option<ItemLink> {
-    match *octets {
-        [code @ (link::HTTP_SITE | link::HTTPS_SITE), high, low, ..] => {
-            Some(ItemLink::Site(SitePort {
-                number: u16::from_be_bytes([high, low]),
-                is_https: code == link::HTTPS_SITE,
-            }))
-        }
-        [link::PAGE, ref url @ ..] => PageUrl::new(str::from_utf8(url).ok()?).map(ItemLink::Page),
+    let (&code, rest) = octets.split_first()?;
+    let port = |is_https| {
+        let number = u16::from_be_bytes(*rest.first_chunk()?);
+        Some(SitePort { number, is_https })
+    };
+    match code {
+        link::HTTP_SITE => port(false).map(ItemLink::Site),
+        link::HTTPS_SITE => port(true).map(ItemLink::Site),
+        link::PROBABLE_HTTP_SITE => port(false).map(ItemLink::ProbableSite),
+        link::PROBABLE_HTTPS_SITE => port(true).map(ItemLink::ProbableSite),
+        link::PAGE => PageUrl::new(str::from_utf8(rest).ok()?).map(ItemLink::Page),
         _ => None,
     }
 }

@@ -328,6 +328,8 @@ fn item() -> impl Strategy<Value = OriginItem> {
     let link = prop_oneof![
         any::<(u16, bool)>()
             .prop_map(|(number, is_https)| ItemLink::Site(SitePort { number, is_https })),
+        (any::<u16>(), any::<bool>())
+            .prop_map(|(number, is_https)| ItemLink::ProbableSite(SitePort { number, is_https })),
         "https://[a-z]{1,20}".prop_map(|url| ItemLink::Page(PageUrl::new(&url).unwrap())),
     ];
     let state = prop::sample::select(vec![
