@@ -121,11 +121,11 @@ pub struct K8sGateway {
     /// The zones in which queries for unknown names are passed to the next directive, or `None` to
     /// pass on none.
     pub fallthrough: Option<Fallthrough>,
-    /// Each argument that decides which records there are, as written and after the name of its property.
+    /// The arguments that decide which records there are, each as `PROPERTY ARGUMENT`. They identify the stored copy.
     pub selection: BTreeSet<String>,
 }
 
-/// The properties that are no part of [`K8sGateway::selection`].
+/// The properties that are not part of [`K8sGateway::selection`].
 const NEUTRAL_PROPERTIES: [&str; 6] = [
     "address_hold",
     "fallthrough",

@@ -136,6 +136,7 @@ impl K8sGateway {
             // The tracker applies `linger`, since other objects depend on the deleted one.
             removal_hold: Duration::ZERO,
             marks_doubt: false,
+            inherits_any_variant: true,
             name_bytes: NAME_BYTES,
             // The watchers have charged each object before they keep it.
             ..InventorySettings::of::<Self>(variant.join("\n"), None)

@@ -29,6 +29,8 @@ pub(crate) fn settings() -> InventorySettings {
         directive: "test",
         kinds: KINDS,
         variant: String::new(),
+        separate_groups: Vec::new(),
+        inherits_any_variant: false,
         removal_hold: Duration::from_secs(5),
         marks_doubt: true,
         max_stored_days: None,

@@ -13,7 +13,7 @@ use crate::Inventory;
 
 /// Gives the details of a running source that the record table does not have.
 pub trait SourceInspector: Any + Send + Sync {
-    /// Returns its inventory, if it has one. The other methods then answer from there.
+    /// Returns the source's inventory, if it has one. By default, `groups` and `left_out_sites` read it.
     fn inventory(&self) -> Option<&Inventory> {
         None
     }

@@ -8,7 +8,8 @@
 //! reports them again, or [forgets](InventoryEdit::forget_earlier) them.
 
 mod edit;
-mod host_addresses;
+mod history;
+mod host_rows;
 mod ledger;
 mod poll;
 mod settings;
@@ -23,7 +24,6 @@ use std::time::{Instant, SystemTime};
 use anyhow::Context as _;
 use parking_lot::Mutex;
 use portolan_file_watch::MemoryRetry;
-use portolan_memory::{GrowthBudget, NotEnoughMemory};
 use portolan_problems::{ProblemKind, ProblemReporter};
 use portolan_proto::Name;
 use portolan_runtime::{Tasks, clock};
@@ -31,12 +31,12 @@ use portolan_table::{LoadState, LocalSource, RecordChangeBatch, TableLayerId};
 use tokio::sync::{Notify, mpsc, watch};
 
 pub use self::edit::InventoryEdit;
+use self::ledger::ItemLedger;
 pub use self::ledger::MemoryRefusal;
-use self::ledger::{ItemLedger, Tenure};
 pub use self::settings::InventorySettings;
 use crate::{
-    GroupStatus, Item, ItemStore, LeftOutSite, NoRowsReason, RowSender, SourceContext,
-    SourceInspector, StoredCopy,
+    GroupStatus, Item, LeftOutSite, NoRowsReason, RowSender, SourceContext, SourceInspector,
+    StoredCopy,
 };
 
 /// The handle to the items of one source. Clones share them.
@@ -48,8 +48,8 @@ struct SharedInventory {
     settings: InventorySettings,
     layers: Vec<TableLayerId>,
     state: Mutex<InventoryState>,
-    /// The number of edits so far, and of those that queries see.
     edit_count: watch::Sender<u64>,
+    /// The number of edits that queries see.
     served_count: watch::Receiver<u64>,
     load: watch::Receiver<LoadState>,
     /// The signal that the stored copy may be out of date.
@@ -66,7 +66,7 @@ struct InventoryState {
     has_history: bool,
     /// The furthest progress that the source has reported.
     reached: LoadState,
-    /// The groups that the source has spoken of, each with its outage if it has one.
+    /// The groups that the source has reported, each with its outage if it has one.
     groups: BTreeMap<Arc<str>, Option<Outage>>,
     /// The kind of the problem that is raised while items do not fit into the memory.
     refusal_kind: Option<ProblemKind>,
@@ -94,34 +94,16 @@ impl Inventory {
         context: &SourceContext<'_>,
     ) -> anyhow::Result<Self> {
         let directive = settings.directive;
-        let block = context.block.borrow().clone();
-        let store = ItemStore::new(
-            &context.services.state_directory,
-            &[directive, &block, &settings.variant],
-            settings.kinds,
-            context.layers,
-        );
-        // One that has had no edit yet knows no more than the stored copy.
-        let predecessor = context
-            .predecessor
-            .and_then(SourceInspector::inventory)
-            .filter(|predecessor| *predecessor.0.edit_count.borrow() > 0);
-        let stored = match predecessor {
-            Some(_) => None,
-            None => store.read(settings.max_stored_days).await,
-        };
-
-        let batches = context.batches();
-        let inventory = Self::spawn(settings, context.layers, batches, &context.tasks);
-        if let Some(predecessor) = predecessor {
-            inventory.inherit(predecessor).with_context(|| {
-                format!("cannot apply the change of {directive} without a restart")
-            })?;
-            inventory.served().await;
-        } else if let Some(stored) = stored {
-            inventory.recall(stored);
-        }
-        inventory.keep_stored(store, &context.tasks);
+        let inventory = Self::spawn(settings, context.layers, context.batches(), &context.tasks);
+        let predecessor = context.predecessor.and_then(SourceInspector::inventory);
+        inventory
+            .take_over(
+                predecessor,
+                &context.services.state_directory,
+                &context.tasks,
+            )
+            .await
+            .with_context(|| format!("cannot apply the change of {directive} without a restart"))?;
         Ok(inventory)
     }
 
@@ -181,16 +163,7 @@ impl Inventory {
         self.0.state.lock().retry_at
     }
 
-    /// Takes a stored copy, whose items are served from the end of the next edit on.
-    pub fn recall(&self, stored: StoredCopy) {
-        let mut state = self.0.state.lock();
-        state.ledger.set_earlier_host(stored.host_addresses);
-        state.recalled = stored.items;
-        state.confirmed_day = stored.day;
-        state.has_history = true;
-    }
-
-    /// Returns whether it began with a stored copy, or with the items of a predecessor.
+    /// Returns whether the inventory began with a stored copy, or with the items of a predecessor.
     pub fn has_history(&self) -> bool {
         self.0.state.lock().has_history
     }
@@ -202,8 +175,8 @@ impl Inventory {
         state.ledger.earlier().chain(recalled).any(is_wanted)
     }
 
-    /// Returns the items that would have `name`, each with the clause and the remedy of its
-    /// [own reason](NoRowsReason::Other).
+    /// Returns the items that would have `name` but have no rows, each with the `why` and the `remedy` of its
+    /// [`NoRowsReason::Other`].
     pub fn items_without(&self, name: &Name) -> Vec<(LocalSource, String, String)> {
         let state = self.0.state.lock();
         let mut found = Vec::new();
@@ -249,31 +222,6 @@ impl Inventory {
                 problem: outage.as_ref().map(|_| "does not answer".to_owned()),
             })
             .collect()
-    }
-
-    /// Serves the items of the inventory that this one replaces, in the layers at the same positions.
-    fn inherit(&self, predecessor: &Self) -> Result<(), NotEnoughMemory> {
-        let previous = predecessor.0.state.lock();
-        GrowthBudget::check(previous.ledger.bytes())?;
-        let mut edit = self.edit();
-        let state = &mut *edit.state;
-        for (mut item, tenure) in previous.ledger.lasting_items() {
-            let mut layers = predecessor.0.layers.iter().zip(&self.0.layers);
-            if let Some((_, own)) = layers.find(|(old, _)| **old == item.layer) {
-                item.layer = *own;
-                let tenure = match tenure {
-                    Tenure::Stored => Tenure::Stored,
-                    _ => Tenure::Inherited,
-                };
-                state.ledger.insert(item, tenure);
-            }
-        }
-        state
-            .ledger
-            .set_earlier_host(previous.ledger.host_addresses().to_vec());
-        state.confirmed_day = previous.day();
-        state.has_history = true;
-        Ok(())
     }
 }
 

@@ -5,7 +5,7 @@ use portolan_corefile::fallthrough::Fallthrough;
 use portolan_corefile::source::SourceDescription;
 use portolan_corefile::unknown_action::UnknownNameAction;
 use portolan_proto::Name;
-use portolan_server::{ForwardedZones, LocalRecordLayer, NameOrigin};
+use portolan_server::{ForwardedZones, LayerOrigin, LocalRecordLayer};
 use portolan_table::{Sharing, TableLayerId, WildcardDepth};
 
 /// The settings with which queries search a source.
@@ -46,7 +46,8 @@ pub enum LayerRole {
     /// It is searched at the place of its directive, and has the rows of that layer of all members. Only
     /// the directive that configures the cluster has one, with a [`Derived`](Self::Derived) layer.
     Merged,
-    /// It has names that were generated from patterns, and is searched last. It is merged with that of other
+    /// It has names that were generated from patterns, and is searched after all but those shared as
+    /// [`Sharing::Last`]. It is merged with that of other
     /// members if the source has a [`Merged`](Self::Merged) layer.
     Derived,
     /// It has the rows of other members' [`Shared`](Self::Shared) layers, and is searched next to those of this
@@ -85,7 +86,7 @@ impl LookupSettings<'_> {
             source,
             fallthrough_unsupported: self.fallthrough_unsupported,
             unknown: self.unknown,
-            origin: NameOrigin::Written,
+            origin: LayerOrigin::Written,
             forwarded: ForwardedZones::default(),
             negative_ttl: self.negative_ttl,
             networks: None,

@@ -34,7 +34,7 @@ pub struct ItemStore {
     name: String,
     kinds: &'static [&'static SourceKind],
     layers: Vec<TableLayerId>,
-    /// The hash of what was last written, and the time of the file after that.
+    /// The hash of the content that was last written, and the modification time of the file.
     written: Option<(u64, SystemTime)>,
     opened_at: Instant,
 }
@@ -44,7 +44,7 @@ pub struct ItemStore {
 pub struct StoredCopy {
     /// The items, whose rows are not marked as held.
     pub items: Vec<Item>,
-    /// The addresses to which the names of the host pointed.
+    /// The addresses that the host had, if the source has given them.
     pub host_addresses: Vec<IpAddr>,
     /// The last [day](Self::day_of) on which the items were known to be right.
     pub day: u64,
@@ -59,8 +59,10 @@ pub struct WritePace {
 
 const EXTENSION: &str = "items";
 
-/// The time without a write after which a file is removed, and how long after its start a source first does that.
+/// The time without a write after which a file is removed.
 const MAX_UNUSED_TIME: Duration = Duration::from_hours(30 * 24);
+
+/// The time after its start for which a source removes no files.
 const PRUNE_DELAY: Duration = Duration::from_hours(2);
 
 /// The most memory that reading takes for each byte of the file.
@@ -70,8 +72,8 @@ const READ_FACTOR: usize = 8;
 static WRITING: Mutex<()> = Mutex::new(());
 
 impl ItemStore {
-    /// Creates the handle for the source that `identity` tells from all others. Its items have these `kinds`
-    /// and `layers`.
+    /// Creates the store of a source whose items have these `kinds` and `layers`. `identity` must
+    /// distinguish the source from all others.
     pub fn new(
         directory: &StateDirectory,
         identity: &[&str],
@@ -106,7 +108,7 @@ impl ItemStore {
         max_days.is_none_or(|max| age <= max).then_some(copy)
     }
 
-    /// Stores the current `items`, unless the file has them. Returns whether it had to be written.
+    /// Stores the current `items`, unless the file has them already. Returns whether it had to be written.
     ///
     /// # Errors
     ///
@@ -119,14 +121,6 @@ impl ItemStore {
         let today = StoredCopy::day_of(clock::time_of_day());
         let encoded = self.encode(items, host_addresses, today);
         self.write_encoded(encoded).await
-    }
-
-    pub(crate) fn is_configured(&self) -> bool {
-        self.directory.path().is_some()
-    }
-
-    pub(crate) async fn wait_until_writable(&self) {
-        self.directory.wait_for_final_user().await;
     }
 
     pub(crate) fn encode(

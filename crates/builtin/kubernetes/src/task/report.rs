@@ -23,7 +23,7 @@ impl KubernetesTask {
             }
             KubernetesSourceError::Forbidden(_) => None,
         });
-        // Any edit serves the stored items, which a prompt list makes needless.
+        // The first edit serves the stored items. Avoid it while a prompt list may still replace them.
         let was_away = std::mem::replace(&mut self.is_away, outage.is_some());
         if let Some(problem) = outage {
             self.handle

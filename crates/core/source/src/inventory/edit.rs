@@ -78,7 +78,7 @@ impl<'a> InventoryEdit<'a> {
         self.state.ledger.remove(&key, spend, self.now);
     }
 
-    /// Drops the earlier items of which the source now knows that they are gone.
+    /// Drops the earlier items that the source now knows to be gone.
     pub fn forget_earlier(&mut self, is_gone: impl Fn(&LocalSource) -> bool) {
         self.state.recalled.retain(|item| !is_gone(&item.source));
         self.state.ledger.forget_earlier(&is_gone);
@@ -96,7 +96,7 @@ impl<'a> InventoryEdit<'a> {
     /// Sets the addresses to which the source points the names that lead to this host. The rows of earlier
     /// items follow them.
     pub fn set_host_addresses(&mut self, addresses: &[IpAddr]) {
-        self.state.ledger.set_current_host(addresses);
+        self.state.ledger.set_host(addresses);
     }
 
     /// Keeps the items of a group that is out of reach, and raises `problem` until it is back.
@@ -178,7 +178,7 @@ impl<'a> InventoryEdit<'a> {
         if !is_short && !self.is_attempt {
             return;
         }
-        // An attempt before its time has a new input, which starts with the shortest delay.
+        // An attempt before the retry is due comes from a changed input, so the delays start again.
         let now = clock::now();
         let cost = state
             .retry_at

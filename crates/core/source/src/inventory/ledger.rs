@@ -14,8 +14,7 @@ use portolan_table::{
     HoldReason, ItemLink, LocalSource, RecordRow, RecordSource, SourceRecordsUpdate, TableLayerId,
 };
 
-use super::InventorySettings;
-use super::host_addresses::HostAddressHistory;
+use super::{InventorySettings, host_rows};
 use crate::{Item, NoRowsReason};
 
 /// The items of one source, and the changes that the record table has yet to get.
@@ -29,7 +28,8 @@ pub(super) struct ItemLedger {
     /// The ends of the holds, in their order. An item may have returned since.
     hold_ends: VecDeque<(Instant, ItemKey)>,
     away_groups: BTreeSet<Arc<str>>,
-    host: HostAddressHistory,
+    /// The addresses to which the source points the names of this host, if it has said so.
+    host: Option<Vec<IpAddr>>,
     /// The estimated memory of all entries.
     bytes: usize,
     /// The number of the current complete list.
@@ -47,14 +47,14 @@ struct Entry {
     list: u32,
 }
 
-/// The ground on which the rows of an item are served.
+/// The reason why the rows of an item are served.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Tenure {
     /// The source has reported them.
     Reported,
-    /// The source before a reload has.
+    /// They were taken over from the source before a reload.
     Inherited,
-    /// The source before a restart has.
+    /// They were read from the stored copy.
     Stored,
     /// The source no longer has them, and they are held until this time.
     Removed(Instant),
@@ -85,7 +85,7 @@ impl ItemLedger {
             changed: BTreeSet::new(),
             hold_ends: VecDeque::new(),
             away_groups: BTreeSet::new(),
-            host: HostAddressHistory::default(),
+            host: None,
             bytes: 0,
             list: 0,
         }
@@ -245,21 +245,16 @@ impl ItemLedger {
         }
     }
 
-    pub(super) fn set_earlier_host(&mut self, addresses: Vec<IpAddr>) {
-        self.host.earlier = addresses;
-    }
-
-    pub(super) fn set_current_host(&mut self, addresses: &[IpAddr]) {
-        if self.host.current.as_deref() != Some(addresses) {
-            self.host.current = Some(addresses.to_vec());
+    pub(super) fn set_host(&mut self, addresses: &[IpAddr]) {
+        if self.host() != Some(addresses) {
+            self.host = Some(addresses.to_vec());
             let earlier = self.keys_where(|_, entry| entry.is_earlier());
             self.changed.extend(earlier);
         }
     }
 
-    /// Returns the addresses of the host to which the [lasting items](Self::lasting_items) point.
-    pub(super) fn host_addresses(&self) -> &[IpAddr] {
-        self.host.latest()
+    pub(super) fn host(&self) -> Option<&[IpAddr]> {
+        self.host.as_deref()
     }
 
     /// Ends the holds that are over.
@@ -298,15 +293,15 @@ impl ItemLedger {
             .collect()
     }
 
-    /// Iterates over the items that have rows and are not about to go, without marks on their rows.
+    /// Iterates over the items that have rows and are not about to go, in the form for a successor.
     pub(super) fn lasting_items(&self) -> impl Iterator<Item = (Item, Tenure)> {
         self.entries
             .iter()
             .filter(|(_, entry)| !entry.rows.is_empty())
             .filter(|(_, entry)| !matches!(entry.tenure, Tenure::Removed(_)))
             .map(|((layer, source), entry)| {
-                let item = Item::new(source.clone(), *layer, self.current_rows(entry));
-                (item, entry.tenure)
+                let rows = host_rows::generalize(&entry.rows, self.host().unwrap_or_default());
+                (Item::new(source.clone(), *layer, rows), entry.tenure)
             })
     }
 
@@ -327,13 +322,6 @@ impl ItemLedger {
     /// Returns whether some items may be out of date.
     pub(super) fn has_doubt(&self) -> bool {
         !self.away_groups.is_empty() || self.earlier().next().is_some()
-    }
-
-    /// Returns whether earlier items have lost their rows for now, because the host has no address.
-    pub(super) fn awaits_host_address(&self) -> bool {
-        self.host.latest().is_empty()
-            && !self.host.earlier.is_empty()
-            && self.earlier().next().is_some()
     }
 
     pub(super) fn bytes(&self) -> usize {
@@ -366,7 +354,7 @@ impl ItemLedger {
 
     fn current_rows(&self, entry: &Entry) -> Vec<RecordRow> {
         if entry.is_earlier() {
-            return self.host.follow(&entry.rows);
+            return host_rows::resolve(&entry.rows, self.host().unwrap_or_default());
         }
         entry.rows.to_vec()
     }

@@ -20,7 +20,7 @@ const MIN_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 impl Inventory {
     /// Replaces the items with those that `list` returns, again and again. They all belong to `group`, which
-    /// is out of reach while `list` fails. Each list also offers the items again that did not fit into the memory.
+    /// is out of reach while `list` fails. Items that did not fit into the memory are tried again with each list.
     pub async fn poll<Items, Listing>(
         self,
         group: Arc<str>,
@@ -66,8 +66,6 @@ impl Inventory {
                 true
             }
             Err(problem) => {
-                // A reload may have pointed the directive to another server.
-                edit.forget_earlier(|source| source.group != *group);
                 edit.unreachable(group, problem);
                 edit.advance(LoadState::Unlisted);
                 false

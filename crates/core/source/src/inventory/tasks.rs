@@ -1,15 +1,17 @@
 //! The two tasks of an inventory: one sends its changes to the record table, and one stores its items.
 
+use std::io;
 use std::time::Duration;
 
 use portolan_problems::ProblemReporter;
 use portolan_runtime::{Tasks, clock};
+use portolan_state::StateDirectory;
 use portolan_table::LoadState;
 use tokio::sync::watch;
 
 use super::Inventory;
-use crate::store::StoredItems;
-use crate::{ItemStore, RowSender, WritePace};
+use super::history::GroupStore;
+use crate::{RowSender, WritePace};
 
 /// The interval at which unchanged items are compared with their copy, whose date must advance.
 const REFRESH_INTERVAL: Duration = Duration::from_hours(1);
@@ -43,55 +45,71 @@ impl Inventory {
         }
     }
 
-    /// Keeps the copy in `store` up to date, also when the source stops.
-    pub fn keep_stored(&self, mut store: ItemStore, tasks: &Tasks) {
-        if !store.is_configured() {
-            return;
-        }
-        let inventory = self.clone();
-        let stop = tasks.token().clone();
-        tasks.spawn_to_end(async move {
-            let mut pace = WritePace::default();
-            let mut is_behind = false;
-            loop {
-                let interval = if is_behind {
-                    WritePace::INTERVAL
-                } else {
-                    REFRESH_INTERVAL
-                };
-                tokio::select! {
-                    biased;
-                    () = inventory.0.unstored.notified() => {}
-                    () = clock::tick(interval) => {}
-                    () = stop.cancelled() => return,
-                }
-                let may_write = async {
-                    store.wait_until_writable().await;
-                    pace.wait().await;
-                };
-                let is_stopping = stop.run_until_cancelled(may_write).await.is_none();
-                if let Some(items) = inventory.items_to_store(&store) {
-                    let outcome = store.write_encoded(items).await;
-                    is_behind = outcome.is_err();
-                    if outcome.unwrap_or(true) {
-                        pace.note_write();
-                    }
-                }
-                if is_stopping {
-                    return;
+    /// Keeps the stored copies up to date, also when the source stops.
+    pub(super) async fn keep_stored(
+        self,
+        mut stores: Vec<GroupStore>,
+        directory: StateDirectory,
+        tasks: Tasks,
+    ) {
+        let mut pace = WritePace::default();
+        let mut interval = REFRESH_INTERVAL;
+        loop {
+            tokio::select! {
+                biased;
+                () = self.0.unstored.notified() => {}
+                () = clock::tick(interval) => {}
+                () = tasks.cancelled() => return,
+            }
+            let may_write = async {
+                directory.wait_for_final_user().await;
+                pace.wait().await;
+            };
+            let is_stopping = tasks.token().run_until_cancelled(may_write).await.is_none();
+
+            let mut has_written = false;
+            let mut has_failed = false;
+            for store in &mut stores {
+                match self.store(store).await {
+                    Ok(is_written) => has_written |= is_written,
+                    Err(_) => has_failed = true,
                 }
             }
-        });
+            if is_stopping {
+                return;
+            }
+            if has_written || has_failed {
+                pace.note_write();
+            }
+            interval = if has_failed {
+                WritePace::INTERVAL
+            } else {
+                REFRESH_INTERVAL
+            };
+        }
     }
 
-    /// Returns the copy to store, unless the one on the disk may be better.
-    fn items_to_store(&self, store: &ItemStore) -> Option<std::io::Result<StoredItems>> {
-        let state = self.0.state.lock();
-        if state.reached == LoadState::Starting || state.ledger.awaits_host_address() {
-            return None;
-        }
-        let items = state.ledger.lasting_items().map(|(item, _)| item);
-        Some(store.encode(items, state.ledger.host_addresses(), state.day()))
+    /// Updates one copy, unless that may be better than what is known now. Returns whether it was written.
+    async fn store(&self, GroupStore { group, store }: &mut GroupStore) -> io::Result<bool> {
+        let encoded = {
+            let state = self.0.state.lock();
+            // The names of a host without an address have no rows.
+            let lacks_address = state.ledger.host().is_some_and(<[_]>::is_empty);
+            if state.reached == LoadState::Starting || lacks_address {
+                return Ok(false);
+            }
+            let items = state
+                .ledger
+                .lasting_items()
+                .map(|(item, _)| item)
+                .filter(|item| {
+                    group
+                        .as_ref()
+                        .is_none_or(|group| item.source.group == *group)
+                });
+            store.encode(items, &[], state.day())
+        };
+        store.write_encoded(encoded).await
     }
 }
 

@@ -60,10 +60,7 @@ async fn an_outage_holds_the_items_and_is_a_problem_until_it_ends() {
 async fn stored_items_are_served_only_if_the_first_list_is_late() {
     for is_late in [false, true] {
         let mut server = TestServer::new(LAYER);
-        server.inventory.recall(StoredCopy {
-            items: vec![item("old", 1)],
-            ..StoredCopy::default()
-        });
+        server.inventory.recall(vec![item("old", 1)], 0);
         let lists = server.poll();
         if is_late {
             assert_eq!(server.next().await, "old=1:SourceAway");

@@ -24,15 +24,16 @@ pub(crate) struct StoredItems {
     /// The last day since 1970 on which they were known to be right.
     day: u64,
     host_addresses: Vec<IpAddr>,
-    /// The texts that many items have in common, which these refer to by their index.
+    /// The texts that many items have in common. An item refers to them by their indexes.
     texts: Vec<String>,
     items: Vec<StoredItem>,
 }
 
 #[derive(Debug, Hash, Serialize, Deserialize)]
 struct StoredItem {
-    /// The indexes of the texts with the word of its kind and the name of its group.
+    /// The index of the text with the word of its kind.
     kind: u32,
+    /// The index of the text with the name of its group.
     group: u32,
     /// The position of its layer among those of the source.
     layer: u8,
@@ -45,6 +46,9 @@ struct StoredItem {
     /// The number of a site's port, and whether it has TLS.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     port: Option<(u16, bool)>,
+    /// Whether that port is a guess.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    probable: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     page: Option<Box<str>>,
     /// Its state, unless it runs.
@@ -75,7 +79,7 @@ enum StoredState {
 /// The number of rows that are stored. That many of the usual length fit into a file.
 pub(super) const MAX_ROWS: usize = 100_000;
 
-/// The most memory that a row takes while it is written, and the former file is checked.
+/// The most memory that a row takes while it is compared with the existing file and written.
 const ROW_BYTES: usize = 800;
 
 impl StoredItems {
@@ -177,6 +181,7 @@ impl StoredItem {
                 .as_ref()
                 .map(|place| (index_of(&place.name), place.line)),
             port: facts.site_port().map(|port| (port.number, port.is_https)),
+            probable: matches!(facts.link, Some(ItemLink::ProbableSite(_))),
             page,
             state,
             standby,
@@ -193,8 +198,12 @@ impl StoredItem {
         let text = |index: u32| texts.get(usize::try_from(index).ok()?).cloned();
         let word = text(self.kind)?;
         let kind = kinds.iter().find(|kind| *kind.word == *word)?;
-        let link = match (self.port, &self.page) {
-            (Some((number, is_https)), _) => Some(ItemLink::Site(SitePort { number, is_https })),
+        let port = self
+            .port
+            .map(|(number, is_https)| SitePort { number, is_https });
+        let link = match (port, &self.page) {
+            (Some(port), _) if self.probable => Some(ItemLink::ProbableSite(port)),
+            (Some(port), _) => Some(ItemLink::Site(port)),
             (None, Some(page)) => PageUrl::new(page).map(ItemLink::Page),
             (None, None) => None,
         };

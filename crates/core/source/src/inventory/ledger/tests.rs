@@ -107,14 +107,26 @@ fn an_earlier_item_can_lose_some_of_its_names() {
 fn earlier_items_follow_the_address_of_the_host() {
     let address = |last| IpAddr::from([192, 0, 2, last]);
     let mut lab = Lab::new();
-    lab.ledger.set_earlier_host(vec![address(1)]);
-    lab.ledger.insert(item("a", 1), Tenure::Inherited);
-    lab.ledger.insert(item("b", 2), Tenure::Inherited);
-    lab.ledger.set_current_host(&[]);
-    assert_eq!(lab.wait(Duration::ZERO), "a=0 b=2");
-    assert!(lab.ledger.awaits_host_address());
-    lab.ledger.set_current_host(&[address(9)]);
-    assert_eq!(lab.wait(Duration::ZERO), "a=9 b=2");
+    lab.ledger.set_host(&[address(1)]);
+    lab.list([item("a", 1), item("b", 2)]);
+
+    // Neither a successor without an address nor one with another family loses the name.
+    let ipv6 = "2001:db8::1".parse().unwrap();
+    for (host, expected) in [
+        (vec![], "a=0 b=2"),
+        (vec![ipv6], "a b=2"),
+        (vec![ipv6, address(8), address(9)], "a=8=9 b=2"),
+    ] {
+        let mut successor = Lab::new();
+        for (item, _) in lab.ledger.lasting_items() {
+            successor.ledger.insert(item, Tenure::Inherited);
+        }
+        lab = successor;
+        lab.ledger.set_host(&host);
+        let changes = lab.ledger.take_changes();
+        assert!(changes.iter().all(|change| !change.rows.is_empty()));
+        assert_eq!(crate::fixture::summary(&changes), expected);
+    }
 }
 
 #[test]
