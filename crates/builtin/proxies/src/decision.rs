@@ -88,7 +88,9 @@ pub(crate) fn keep_best_links(sites: &[Site], outcomes: &mut [SiteOutcome]) {
             .iter()
             .filter(|(index, _)| matches!(outcomes[*index], SiteOutcome::Served(_)))
             .collect();
-        served.sort_by_key(|(_, site)| link_order(site.service.port));
+        served.sort_by_key(|(_, site)| {
+            (link_order(site.service.port), !site.service.is_port_guessed)
+        });
         for (index, _) in served.into_iter().skip(1) {
             outcomes[*index] = SiteOutcome::Ignored;
         }

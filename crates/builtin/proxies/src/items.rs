@@ -16,8 +16,8 @@ use crate::words;
 pub(crate) struct ItemSettings {
     /// The layer for the wildcards that match any number of labels.
     pub(crate) any_depth: TableLayerId,
-    /// The layer for the other wildcards and the exact names. There, an exact name does not hide a wildcard from
-    /// the names below it, which it does not in a proxy either.
+    /// The layer for the other wildcards and the exact names. In `any_depth`, an exact name would hide a wildcard
+    /// from the names below it, which does not happen in a proxy.
     pub(crate) one_label: TableLayerId,
     pub(crate) grouping: SiteGrouping,
     pub(crate) ttl: u32,

@@ -24,6 +24,8 @@ pub(crate) struct Site {
 pub(crate) struct SiteService {
     /// The port for browsers, if it is known.
     pub(crate) port: Option<SitePort>,
+    /// Whether that port is only a guess, because files that are not read may add TLS.
+    pub(crate) is_port_guessed: bool,
     pub(crate) listeners: Arc<[Listener]>,
     pub(crate) action: SiteAction,
     /// The number of labels that the name matches if it is a wildcard.

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use portolan_file_watch::{FileTaskError, blocking, problems};
+use portolan_file_watch::{FileTaskError, problems};
 use portolan_runtime::{Tasks, clock};
 use portolan_sites::{AddressPolicy, ProxyHost};
 use portolan_source::{
@@ -22,7 +22,7 @@ use crate::decision::{SiteOutcome, decide_all};
 use crate::items::ItemSettings;
 use crate::reader::{ProxyReader, ReaderSettings};
 use crate::report;
-use crate::store::former_sites::FormerSites;
+use crate::store::former_sites;
 use crate::tree::SiteSearch;
 
 /// The current addresses from which the sites get theirs.
@@ -67,12 +67,17 @@ struct ListSummary {
 
 /// Returns the settings for the inventory of a directive of type `S`.
 pub(crate) fn inventory_settings<S: NameSource>(reader: &ReaderSettings) -> InventorySettings {
-    let variant = reader.monitor.paths.join("\n") + &reader.store_variant();
     InventorySettings {
         // A proxy goes on with its last good configuration for as long as a file is broken.
         marks_doubt: false,
         max_stored_days: None,
-        ..InventorySettings::of::<S>(variant, Some(report::no_memory))
+        separate_groups: reader
+            .monitor
+            .paths
+            .iter()
+            .map(|path| path.as_str().into())
+            .collect(),
+        ..InventorySettings::of::<S>(reader.store_variant(), Some(report::no_memory))
     }
 }
 
@@ -114,12 +119,8 @@ impl ProxyTask {
         context: &SourceContext<'_>,
     ) -> anyhow::Result<ProxyTaskHandle> {
         let inventory = Inventory::start(settings, context).await?;
-        let directory = &context.services.state_directory;
-        let former = FormerSites::new(directory, &reader.monitor.paths, &reader.store_variant());
-        if inventory.has_history() {
-            blocking(move || former.remove()).await?;
-        } else {
-            inventory.recall(blocking(move || former.read(items)).await?);
+        if context.predecessor.is_none() {
+            former_sites::take_over(&inventory, &reader, items, context).await?;
         }
         Ok(Self::new(inventory, reader, items, addresses).spawn(&context.tasks))
     }
@@ -205,7 +206,7 @@ impl ProxyTask {
             .collect();
         edit.set_host_addresses(&usual);
 
-        // Any site may be missing from such a search.
+        // A search that was cut short may lack any site, so it must not replace an earlier list.
         if search.was_cut_short() {
             edit.note_lack_of_memory();
             if self.last_list.is_some_and(|list| list.has_sites) {

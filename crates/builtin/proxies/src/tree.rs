@@ -152,6 +152,7 @@ impl ConfigTree {
                 };
                 let service = SiteService {
                     port: routed.route.port,
+                    is_port_guessed: routed.route.is_port_guessed,
                     // The ports of entry points are in the static configuration.
                     listeners: Arc::default(),
                     action: if self.serves_every_rule {

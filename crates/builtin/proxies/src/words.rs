@@ -55,9 +55,14 @@ pub(crate) fn source_of(site: &Site) -> LocalSource {
         name: Arc::clone(&site.place.file),
         line: site.place.line,
     };
+    let link = if site.service.is_port_guessed {
+        ItemLink::ProbableSite
+    } else {
+        ItemLink::Site
+    };
     let facts = ItemFacts {
         place: Some(place),
-        link: site.service.port.map(ItemLink::Site),
+        link: site.service.port.map(link),
         ..ItemFacts::default()
     };
     LocalSource::new(kind, Arc::clone(&site.root), site.name.to_string().into()).with_facts(facts)
@@ -71,7 +76,7 @@ pub(crate) fn file_of(source: &LocalSource) -> &str {
     }
 }
 
-/// Returns that path with the line, if the source has one.
+/// Returns the path of a source's file, with the line if it has one.
 pub(crate) fn place_of(source: &LocalSource) -> String {
     match &source.facts().place {
         Some(place) => place.to_string(),
@@ -79,7 +84,7 @@ pub(crate) fn place_of(source: &LocalSource) -> String {
     }
 }
 
-pub(crate) fn hold_words(reason: HoldReason, host: &str) -> HoldWords {
+fn hold_words(reason: HoldReason, host: &str) -> HoldWords {
     if reason != HoldReason::Removed {
         return HoldWords::usual(reason, host);
     }

@@ -192,6 +192,7 @@ impl<'r, 't> SiteReader<'r, 't> {
         });
         SiteService {
             port: ports.min_by_key(|port| link_order(Some(*port))),
+            is_port_guessed: false,
             listeners,
             action: SiteAction::Serves,
             wildcard_depth: WildcardDepth::One,

@@ -67,6 +67,7 @@ impl ServerBlock<'_> {
             self.has_certificate && !self.has_files && routing == Routing::default();
         SiteService {
             port,
+            is_port_guessed: false,
             listeners: listeners.into(),
             action: if has_only_certificate || routing.ends_all() {
                 SiteAction::Rejects

@@ -8,11 +8,12 @@ use portolan_table::LocalSource;
 
 use super::ProxyReader;
 use crate::layout::Evidence;
+use crate::traefik::TRAEFIK_FILE;
 use crate::tree::ConfigRoot;
 use crate::words::file_of;
 
 impl ProxyReader {
-    /// Returns the test of whether the last scan may have missed an earlier site.
+    /// Returns a function that tells whether the last scan may have missed an earlier site.
     pub(crate) fn doubts(&self) -> impl Fn(&LocalSource) -> bool {
         let errors = self.monitor.errors();
         let roots: Vec<_> = self
@@ -62,5 +63,5 @@ impl ProxyReader {
 
 /// Returns whether a site comes from a configured path. A file of `traefik-externals` is a group by itself.
 fn is_below(site: &LocalSource, root: &ConfigRoot) -> bool {
-    site.group == root.path || (site.group == site.name && root.contains(&site.name))
+    site.group == root.path || (*site.kind == TRAEFIK_FILE && root.contains(&site.name))
 }

@@ -213,6 +213,23 @@ async fn a_path_that_is_missing_keeps_its_names_and_is_reported() {
 }
 
 #[tokio::test]
+async fn a_router_is_known_to_lack_tls_only_at_a_usual_entry_point_for_http() {
+    for (options, expected) in [
+        ("entryPoints: [web]", Some(false)),
+        ("entryPoints: [web, websecure]", Some(true)),
+        ("entryPoints: [main], tls: {}", Some(true)),
+        ("entryPoints: [web, main]", None),
+        ("service: a", None),
+    ] {
+        let text =
+            format!("http:\n  routers:\n    a: {{rule: Host(`a.example.org`), {options}}}\n");
+        let sites = ProxyFixture::new(&[("a.yml", &text)]).search().await.sites;
+        let source = crate::words::source_of(&sites[0]);
+        assert_eq!(source.facts().is_https(), expected, "{options}");
+    }
+}
+
+#[tokio::test]
 async fn a_wildcard_of_traefik_has_its_depth_and_needs_a_service() {
     let text = "http:\n  routers:\n    \
                 one: {rule: Host(`*.one.example.org`)}\n    \

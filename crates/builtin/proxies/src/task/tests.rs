@@ -5,7 +5,6 @@ use std::fs;
 
 use parking_lot::Mutex;
 use portolan_corefile::host_ip::HostAddresses;
-use portolan_source::ItemStore;
 use portolan_state::StateDirectory;
 use portolan_table::{RecordChangeBatch, RecordRow, RecordSource};
 use tokio::sync::mpsc;
@@ -134,6 +133,37 @@ async fn a_stored_site_follows_the_address_of_the_host() {
     assert_eq!(values, [&moved.into()]);
 }
 
+#[tokio::test]
+async fn the_sites_of_a_broken_path_stay_when_the_list_of_paths_changes() {
+    let mut fixture = ProxyFixture::new(&[("a.conf", NGINX_A), ("../other/b.conf", NGINX_B)]);
+    let [first, second] = ["", "../other"].map(|tail| fixture.path(tail));
+    fixture.settings.paths = vec![first.clone()];
+    names_of_one_run(&fixture).await;
+    fixture.write("a.conf", "}\n");
+    fixture.settings.paths = vec![first.clone(), second.clone()];
+    assert_eq!(names_of_one_run(&fixture).await, "a b");
+
+    // A reload pairs the directive with one that has never had this path.
+    fixture.settings.paths = vec![second];
+    let predecessor = TestServer::start(&fixture).await;
+    fixture.settings.paths = vec![first];
+    let server = TestServer::start_after(Some(&predecessor), &fixture).await;
+    assert_eq!(server.names(), "a");
+}
+
+#[tokio::test]
+async fn a_reload_keeps_the_sites_of_a_broken_file_unless_it_changes_their_domain() {
+    let mut fixture = ProxyFixture::new(&[("a.conf", "server { server_name a.*; }\n")]);
+    fixture.settings.domains = vec!["one.test".parse().unwrap()];
+    let predecessor = TestServer::start(&fixture).await;
+    fixture.write("a.conf", "}\n");
+    for (domain, expected) in [("one.test", "a.one.test"), ("two.test", "")] {
+        fixture.settings.domains = vec![domain.parse().unwrap()];
+        let server = TestServer::start_after(Some(&predecessor), &fixture).await;
+        assert_eq!(server.names(), expected);
+    }
+}
+
 /// A task with its inventory and its store, whose scans the test starts.
 struct TestServer {
     task: ProxyTask,
@@ -145,12 +175,15 @@ struct TestServer {
 impl TestServer {
     /// Starts with what the last server has stored, and scans once.
     async fn start(fixture: &ProxyFixture) -> Self {
+        Self::start_after(None, fixture).await
+    }
+
+    async fn start_after(predecessor: Option<&Self>, fixture: &ProxyFixture) -> Self {
         let reader = fixture.settings.reader_settings();
         let settings = inventory_settings::<ProxyNames>(&reader);
         let layers = [ITEM_SETTINGS.any_depth, ITEM_SETTINGS.one_label];
         fs::create_dir_all(fixture.path("../state")).unwrap();
         let directory = StateDirectory::new(Some(fixture.path("../state")));
-        let store = ItemStore::new(&directory, &[&settings.variant], settings.kinds, &layers);
 
         let tasks = Tasks::default();
         let (batches, mut received) = mpsc::channel::<RecordChangeBatch>(1);
@@ -166,8 +199,11 @@ impl TestServer {
             }
         });
         let inventory = Inventory::spawn(settings, &layers, batches, &tasks);
-        inventory.recall(store.read(None).await.unwrap_or_default());
-        inventory.keep_stored(store, &tasks);
+        let predecessor = predecessor.map(|server| &server.task.inventory);
+        inventory
+            .take_over(predecessor, &directory, &tasks)
+            .await
+            .unwrap();
 
         let usual = watch::Sender::new(vec![[192, 168, 1, 10].into()]);
         let addresses = SiteAddresses {
@@ -193,13 +229,14 @@ impl TestServer {
     /// Returns the sorted names that are not held, without the domain `example.org`.
     fn names(&self) -> String {
         let rows = self.rows.lock();
-        let names: Vec<_> = rows
+        let mut names: Vec<_> = rows
             .values()
             .flatten()
             .filter(|row| row.is_active())
             .map(|row| row.owner.to_string().replace(".example.org", ""))
             .map(|name| name.trim_end_matches('.').to_owned())
             .collect();
+        names.sort();
         names.join(" ")
     }
 

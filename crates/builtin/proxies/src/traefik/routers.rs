@@ -58,6 +58,8 @@ pub(crate) struct RoutedName {
 pub(crate) struct Route {
     /// The probable port for browsers, unless the router is one for TCP.
     pub(crate) port: Option<SitePort>,
+    /// Whether it seems to lack TLS, but may have an entry point that adds it.
+    pub(crate) is_port_guessed: bool,
     pub(crate) action: SiteAction,
 }
 
@@ -113,9 +115,10 @@ pub(crate) enum TraefikFileError {
 
 impl Route {
     /// Creates the route of a router in one of the [`SECTIONS`].
-    fn new(section: &str, has_tls: bool, service: Option<&str>) -> Self {
+    fn new(section: &str, has_tls: Option<bool>, service: Option<&str>) -> Self {
         Self {
-            port: (section == "http").then_some(if has_tls { HTTPS } else { HTTP }),
+            port: (section == "http").then_some(if has_tls == Some(true) { HTTPS } else { HTTP }),
+            is_port_guessed: has_tls.is_none(),
             action: match service {
                 Some(NO_SERVICE) => SiteAction::Rejects,
                 _ => SiteAction::Serves,
@@ -327,8 +330,13 @@ impl<'g> TraefikRouterCollector<'g> {
             .entry((name.clone(), is_deep))
             .or_insert(names.len());
         if let Some(known) = names.get_mut(index) {
-            let order =
-                |route: &Route| (route.action != SiteAction::Serves, link_order(route.port));
+            let order = |route: &Route| {
+                (
+                    route.action != SiteAction::Serves,
+                    link_order(route.port),
+                    !route.is_port_guessed,
+                )
+            };
             known.route = std::cmp::min_by_key(known.route, route, order);
             return;
         }
@@ -414,15 +422,24 @@ fn read_yaml(
     Ok(())
 }
 
-fn has_yaml_tls(document: &YamlDocument<'_>, router: NodeId) -> bool {
+fn has_yaml_tls(document: &YamlDocument<'_>, router: NodeId) -> Option<bool> {
     let option = |key| document.value(router, key).ok().flatten();
     let entry_points = option("entryPoints").map_or(&[][..], |list| document.items(list));
-    option("tls").is_some()
-        || entry_points
-            .iter()
-            .take(MAX_ENTRY_POINTS)
-            .filter_map(|entry_point| document.text(*entry_point))
-            .any(|entry_point| HTTPS_ENTRY_POINTS.contains(&entry_point))
+    let names = entry_points
+        .iter()
+        .filter_map(|entry_point| document.text(*entry_point));
+    has_tls(option("tls").is_some(), names)
+}
+
+/// Returns whether a router with these entry points has TLS, or `None` if only the static configuration says.
+fn has_tls<'n>(has_option: bool, entry_points: impl Iterator<Item = &'n str>) -> Option<bool> {
+    let names: Vec<_> = entry_points.take(MAX_ENTRY_POINTS).collect();
+    if has_option || names.iter().any(|name| HTTPS_ENTRY_POINTS.contains(name)) {
+        return Some(true);
+    }
+    // A router without entry points has all of them.
+    let is_plain = !names.is_empty() && names.iter().all(|name| HTTP_ENTRY_POINTS.contains(name));
+    is_plain.then_some(false)
 }
 
 /// Parses a TOML text and collects its routers.
@@ -471,15 +488,14 @@ fn toml_text<'t>(router: &'t toml::Value, key: &str) -> Option<&'t str> {
     get_ignore_case(router.as_table()?, key)?.as_str()
 }
 
-fn has_toml_tls(router: &toml::Value) -> bool {
+fn has_toml_tls(router: &toml::Value) -> Option<bool> {
     let option = |key| get_ignore_case(router.as_table()?, key);
     let entry_points = option("entryPoints").and_then(toml::Value::as_array);
-    option("tls").is_some()
-        || entry_points
-            .into_iter()
-            .flatten()
-            .filter_map(toml::Value::as_str)
-            .any(|entry_point| HTTPS_ENTRY_POINTS.contains(&entry_point))
+    let names = entry_points
+        .into_iter()
+        .flatten()
+        .filter_map(toml::Value::as_str);
+    has_tls(option("tls").is_some(), names)
 }
 
 /// Returns whether a key is `routers`, or a dotted form such as `http.routers`.
@@ -526,6 +542,9 @@ fn excerpt(text: &str) -> String {
 
 /// The top-level sections whose routers have host names.
 const SECTIONS: [&str; 2] = ["http", "tcp"];
+
+/// The usual names of entry points without TLS.
+const HTTP_ENTRY_POINTS: [&str; 2] = ["web", "http"];
 
 /// The number of a router's entry points that decide the scheme of its link. Aliases may repeat the list.
 const MAX_ENTRY_POINTS: usize = 64;

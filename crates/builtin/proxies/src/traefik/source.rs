@@ -176,6 +176,9 @@ impl TraefikExternals {
             state_directory: None,
         };
         let inventory = InventorySettings {
+            // Its groups are the files in its one directory.
+            variant: self.directory.to_string_lossy().into_owned(),
+            separate_groups: Vec::new(),
             removal_hold: Duration::ZERO,
             ..inventory_settings::<Self>(&reader)
         };
