@@ -285,7 +285,7 @@ fn container_keys(
         .collect()
 }
 
-/// Iterates over the keys that the records of a container or a service have if its member has release 0.3.0.
+/// Iterates over the keys that the records of a container or a service have if its member runs release 0.3.0.
 fn title_keys((host, name, id): &ContainerKey) -> impl Iterator<Item = ContainerKey> {
     [&CONTAINER, &SERVICE].into_iter().map(|kind| {
         let source = LocalSource::new(kind, Arc::default(), name.as_str().into())

@@ -11,7 +11,7 @@ use portolan_forward::{ForwardConfig, Resolver};
 use portolan_problems::Problem;
 use portolan_proto::{Class, Name, Opcode, Qname, Rtype};
 use portolan_server::tsig::TsigRequirement;
-use portolan_server::{LocalRecordLayer, NameOrigin, QueryTrace, RuntimeServerBlock};
+use portolan_server::{LayerOrigin, LocalRecordLayer, QueryTrace, RuntimeServerBlock};
 use portolan_table::TableLayerId;
 
 use super::directive::DirectiveKind;
@@ -228,8 +228,8 @@ impl ActiveServerBlock {
         self.layers.iter().any(|it| it.layer == layer)
     }
 
-    /// Returns the way in which the names of a layer came to be, if the block searches that layer.
-    pub(crate) fn name_origin(&self, layer: TableLayerId) -> Option<NameOrigin> {
+    /// Returns the origin of the names of a layer, if the block searches that layer.
+    pub(crate) fn name_origin(&self, layer: TableLayerId) -> Option<LayerOrigin> {
         let found = self.layers.iter().find(|local| local.layer == layer)?;
         Some(found.origin)
     }

@@ -152,6 +152,7 @@ fn read_sites(
                 addresses: Vec::new(),
                 url: row
                     .source
+                    .facts()
                     .site_port()
                     .and_then(|port| site_url(&record.name, port.number, port.is_https)),
                 reason: record

@@ -46,7 +46,7 @@ pub static AUTHOR: SourceKind = SourceKind {
     ..SourceKind::CONFIG
 };
 
-/// A source of another member, of which only the title is known. That is its name, and includes the member.
+/// A source of another member, of which only the title is known. The title, which includes the member, is its name.
 pub static OTHER: SourceKind = SourceKind {
     word: "other",
     label: "source",
@@ -56,7 +56,7 @@ pub static OTHER: SourceKind = SourceKind {
 };
 
 /// Iterates over the kinds that the list of sources has.
-pub(crate) fn of_listed_sources() -> impl Iterator<Item = &'static SourceKind> {
+fn of_listed_sources() -> impl Iterator<Item = &'static SourceKind> {
     source_definitions()
         .iter()
         .flat_map(|source| source.kinds)

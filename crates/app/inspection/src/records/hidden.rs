@@ -3,7 +3,7 @@
 use portolan_authority::active_zones::ActiveZone;
 use portolan_config::DirectivePlace;
 use portolan_proto::{Name, Rdata, RrsetRef, Rtype};
-use portolan_server::{NameOrigin, QueryTrace};
+use portolan_server::{LayerOrigin, QueryTrace};
 use portolan_table::{HiddenRecordReason, RecordServingStatus, TableLayerId, TableSnapshot};
 use portolan_zone::Zone;
 
@@ -105,21 +105,31 @@ impl TableRecordsOfName<'_> {
         match running.local_answer(self.snapshot, qname, rtype) {
             // The snapshot may be a moment older or newer than the rows.
             None if is_owner => None,
-            Some((layer, _)) if layer != row.layer => Some(self.outranked_by(block, layer)),
+            Some((layer, _)) if layer != row.layer => Some(self.outranked_by(block, layer, row)),
             Some((_, set)) if is_owner || contains(set, &row.rdata) => None,
             _ => Some(UnservedRecordReason::EarlierStage),
         }
     }
 
-    /// Returns the reason for hiding the rows that lose the name to those of `layer`.
-    fn outranked_by(self, block: &ActiveServerBlock, layer: TableLayerId) -> UnservedRecordReason {
+    /// Returns the reason for hiding a row that loses the name to those of `layer`.
+    fn outranked_by(
+        self,
+        block: &ActiveServerBlock,
+        layer: TableLayerId,
+        loser: &RecordServingStatus,
+    ) -> UnservedRecordReason {
         let mut winners = self
             .all
             .iter()
             .filter(|row| row.layer == layer && row.hidden.is_none())
             .peekable();
+        // Wildcards of two depths are in two layers.
+        let has_tls = |row: &RecordServingStatus| row.source.facts().is_https();
+        if has_tls(loser) == Some(false) && winners.clone().any(|row| has_tls(row) == Some(true)) {
+            return UnservedRecordReason::WithoutTls;
+        }
         // The directive that receives the names of other members has no part in their rank.
-        let is_received = block.name_origin(layer) == Some(NameOrigin::Shared)
+        let is_received = block.name_origin(layer).is_some_and(LayerOrigin::is_shared)
             && winners.peek().is_some()
             && winners.all(|row| row.source.local().is_none());
         if is_received {
@@ -149,7 +159,7 @@ impl TableRecordsOfName<'_> {
             ZoneState::Delegated(_) => Some(UnservedRecordReason::Delegated),
             ZoneState::Signed => Some(UnservedRecordReason::SignedZone),
             _ if zone_contains(content, self.owner, &row.rdata) => None,
-            _ if let Some(winner) = winner => Some(self.outranked_by(block, winner.layer)),
+            _ if let Some(winner) = winner => Some(self.outranked_by(block, winner.layer, row)),
             _ => Some(UnservedRecordReason::ZoneData),
         }
     }

@@ -24,8 +24,8 @@ pub(crate) fn describe(source: &RecordSource) -> (&'static SourceKind, SourceDet
     }
 }
 
-/// Describes a source of another member. Its title stands in for the words of its kind if that member has
-/// release 0.3.0, or a kind of source that this release lacks.
+/// Describes a source of another member. Its title stands in for the words of its kind if that member runs
+/// release 0.3.0, or if this release does not know the kind.
 fn describe_origin(origin: &SourceOrigin) -> (&'static SourceKind, SourceDetails) {
     let mut details = SourceDetails::default();
     if let Some(item) = &origin.item {

@@ -8,9 +8,7 @@ use portolan_docker::{CONTAINER, ContainerMatchReason, ContainerNameMatch};
 use portolan_proto::{Name, Qname, Rtype};
 use portolan_server::{QueryTrace, QueryTraceRequest, QueryTraceResult, TracedLookupResult};
 use portolan_sites::LeftOutReason;
-use portolan_table::{
-    HiddenRecordReason, RecordServingStatus, TableLayerId, TableRecordListing, TableStats,
-};
+use portolan_table::{RecordServingStatus, TableLayerId, TableRecordListing, TableStats};
 
 use super::matches::NameSearchMatches;
 use super::rows::{RecordWithProvenance, attributed, name_blocking_wildcard};
@@ -473,7 +471,6 @@ impl QueryFactCollector<'_> {
             let RecordServingStatus { layer, rdata, .. } = &entry.row;
             *layer != winner.row.layer
                 && entry.row.held.is_none()
-                && entry.row.hidden != Some(HiddenRecordReason::WithoutTls)
                 && block.has_layer(*layer)
                 && self.matches_qtype(&entry.row)
                 && !answered.contains(&rdata)
@@ -672,7 +669,7 @@ impl QueryFactCollector<'_> {
                 why: "the labels of Caddy are not read".to_owned(),
                 remedy:
                     "Add caddy to the variable NAMES_OF. If that is not set, you can instead add \
-                         \"names_of caddy\" to docker-cluster."
+                     \"names_of caddy\" to docker-cluster."
                         .into(),
             },
             ContainerMatchReason::Pending => UnservedNameReason::LeftOut {

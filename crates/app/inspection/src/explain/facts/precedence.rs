@@ -1,8 +1,8 @@
 //! Describes the sources that have a name, and lose it to the source of the answer.
 
 use portolan_proto::{Name, is_reverse};
-use portolan_server::NameOrigin;
-use portolan_table::{HiddenRecordReason, RecordSource, TableRecordListing};
+use portolan_server::LayerOrigin;
+use portolan_table::{RecordSource, TableRecordListing};
 
 use super::rows::RecordWithProvenance;
 use super::{LocalNameFacts, Precedence, YieldedGeneratedName};
@@ -20,10 +20,12 @@ pub(super) fn add_losers<'a>(
     losers: impl Iterator<Item = &'a RecordWithProvenance>,
     local: &mut LocalNameFacts,
 ) {
-    let is_shared = block.name_origin(winner.row.layer) == Some(NameOrigin::Shared);
-    for loser in losers {
+    let is_shared = block
+        .name_origin(winner.row.layer)
+        .is_some_and(LayerOrigin::is_shared);
+    for loser in losers.filter(|loser| loser.reason != Some(UnservedRecordReason::WithoutTls)) {
         let owner = loser.owner.clone();
-        if is_shared && block.name_origin(loser.row.layer) == Some(NameOrigin::Derived) {
+        if is_shared && block.name_origin(loser.row.layer) == Some(LayerOrigin::Derived) {
             local.generated.get_or_insert(YieldedGeneratedName {
                 owner,
                 other_name: None,
@@ -47,8 +49,9 @@ pub(super) fn add_sites_without_tls(rows: &[RecordWithProvenance], local: &mut L
         return;
     };
     for entry in rows {
-        if entry.row.hidden == Some(HiddenRecordReason::WithoutTls)
-            && entry.row.layer == winner.row.layer
+        if entry.reason == Some(UnservedRecordReason::WithoutTls)
+            && entry.name == winner.name
+            && winner.row.source.facts().is_https() == Some(true)
             && !local.without_tls.contains(&entry.owner)
         {
             local.without_tls.push(entry.owner.clone());
@@ -87,7 +90,7 @@ pub(super) async fn add_other_name(
         .min_by_key(|name| (name.len(), name.clone()));
 }
 
-/// Returns the names that `source` has, and no other source.
+/// Returns the exact forward names that only `source` has.
 fn names_of_only(source: &RecordSource, listing: &TableRecordListing) -> Vec<Name> {
     let mut names = Vec::new();
     listing.for_each(|wire, rows| {
