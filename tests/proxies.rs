@@ -1,5 +1,6 @@
 //! Tests of `proxy-names`. Those of the two formats compare it with the real Caddy and nginx.
 
+mod agreement;
 mod caddy;
 mod container;
 mod explained;

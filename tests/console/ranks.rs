@@ -35,6 +35,8 @@ fn a_generated_name_that_yields_to_a_site_is_explained_on_both_members() -> anyh
         ensure!(!explained.contains("What to do"), "{explained}");
     }
     let node = cluster.node(1);
+    let explained = await_output(node, "explain name-app.example.org", "A 10.0.1.1")?;
+    ensure!(!explained.contains("A 192.0.2.2"), "{explained}");
     let hidden = "name-app on this host hidden: a source of a higher rank has the name";
     await_output(node, "records name-app.example.org", hidden)?;
     let listed = "name-app running name-app.node2.example.org 192.0.2.2";

@@ -21,7 +21,7 @@ const ADDRESS: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 10);
 const WRITE_TIME: Duration = Duration::from_secs(1);
 
 impl Store for ProxySites {
-    const FILES: &str = ".sites";
+    const FILES: &str = ".items";
     const OWN_PROBLEMS: &[&str] = &["bad_proxy_file"];
 
     fn fill() -> anyhow::Result<(Self, Host)> {

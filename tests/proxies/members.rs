@@ -33,27 +33,29 @@ fn the_sites_that_another_member_leaves_out_are_listed() -> anyhow::Result<()> {
 }
 
 #[test]
-fn wildcards_of_different_depths_give_only_addresses_that_serve_the_name() -> anyhow::Result<()> {
-    let directory = TempDir::new()?;
-    let cluster = start(
-        directory.path(),
-        "*.w.example.org {\nreverse_proxy app\n}\n",
-    )?;
-    eventually(|| {
-        for (member, name, expected) in [
-            (0, "b.a.w.example.org", NGINX),
-            (1, "b.a.w.example.org", NGINX),
-            (0, "a.w.example.org", CADDY),
-            (1, "a.w.example.org", NGINX),
-        ] {
-            let reply = cluster.node(member).query(name)?;
-            ensure!(
-                reply.addresses == [expected.into()].into(),
-                "{member}, {name}: {reply:?}"
-            );
+fn of_two_wildcards_the_one_with_tls_or_else_the_deeper_one_answers() -> anyhow::Result<()> {
+    for (scheme, winner) in [("https", CADDY), ("http", NGINX)] {
+        let directory = TempDir::new()?;
+        let caddyfile = format!("{scheme}://*.w.example.org {{\nreverse_proxy app\n}}\n");
+        let cluster = start(directory.path(), &caddyfile)?;
+        for node in cluster.nodes() {
+            eventually(|| {
+                for (name, expected) in [("b.a.w.example.org", NGINX), ("a.w.example.org", winner)]
+                {
+                    let reply = node.query(name)?;
+                    ensure!(
+                        reply.addresses == [expected.into()].into(),
+                        "{name}: {reply:?}"
+                    );
+                }
+                Ok(())
+            })?;
+            let (_, explanation) = node.get("/api/v1/explain?name=a.w.example.org")?;
+            let names_tls = explanation.contains("has no TLS");
+            ensure!(names_tls == (winner == CADDY), "{explanation}");
         }
-        Ok(())
-    })
+    }
+    Ok(())
 }
 
 /// Starts a member that reads `caddyfile`, and one whose nginx serves `*.w.example.org`.

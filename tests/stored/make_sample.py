@@ -369,6 +369,7 @@ def shrink_list(server: Server) -> None:
 
 def await_containers_and_devices(server: Server) -> None:
     server.await_file("state/recovery/containers", "wiki.home.example")
+    server.await_file("state/recovery/*.items", "wiki.home.example")
     server.await_file("state/recovery/member-addresses", "127.0.0.2")
     server.await_file("state/recovery/sightings")
 
