@@ -4,9 +4,9 @@
 //! This is a pure state machine: events, lists, inspections and time go in, changes and requests
 //! come out. It does no I/O and reads no clock.
 //!
-//! It takes the place of the shared [`Inventory`](portolan_source::Inventory), which would keep a second copy
+//! This crate does not use the shared [`Inventory`](portolan_source::Inventory), which would keep a second copy
 //! of all rows, and knows nothing of the verdicts on which their holds depend. The task in
-//! [`source`](crate::source) sends and stores the rows with the same parts as that one.
+//! [`source`](crate::source) does use the shared `RowSender` and `ItemStore`.
 
 pub(crate) mod actions;
 pub(crate) mod admission;

@@ -125,7 +125,7 @@ impl EngineSnapshot {
             .any(|facts| *facts.name == *name && (facts.is_running() || facts.bindings.is_some()))
     }
 
-    /// Iterates over the rows of each container, first those of explicit names and then the derived ones.
+    /// Iterates over an item for each container and layer, first those of explicit names and then the derived ones.
     pub(crate) fn items(&self) -> impl Iterator<Item = Item> {
         let derived_layer = self.config.derived.as_ref().map(|derived| derived.layer);
         let layers = std::iter::once(self.config.layer).chain(derived_layer);

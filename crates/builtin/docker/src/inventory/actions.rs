@@ -88,7 +88,7 @@ impl ContainerInventoryActions {
 
         // Health checks and the report about missing addresses learn of containers from their changes.
         let is_new_check = health_check_of(before) != health_check_of(next);
-        // Sources are equal whatever their state.
+        // Updates compare equal even if the state of their item differs.
         let is_new_state = before.item_state() != next.item_state();
         for update in new {
             let is_unchanged = old.contains(&update);

@@ -130,7 +130,7 @@ impl NameStore {
         }
         let block = self.block.borrow().clone();
         for (engine, store) in self.engines.iter().zip(self.record_stores(&block)) {
-            // Records in the common file are the newer ones, because each write removes them there.
+            // If the common file has records, release 0.3.0 ran last, because this one removes them there.
             let url = &engine.config.member;
             let mut copy =
                 stored.former_records(&block, url, &self.node, self.layers, time_of_day());

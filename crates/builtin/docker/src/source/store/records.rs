@@ -1,4 +1,4 @@
-//! Decides which records of an engine are stored, and which of the stored ones still hold.
+//! Decides which records of an engine are stored, and which of the stored ones are still valid.
 
 use portolan_proto::Rdata;
 use portolan_source::{Item, StoredCopy};
