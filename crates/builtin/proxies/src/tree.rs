@@ -81,8 +81,8 @@ pub(crate) struct SiteSearch {
     pub(crate) wanted_variables: Vec<BTreeSet<String>>,
 }
 
-/// The most memory that a file takes without its content, here and in the monitor.
-const FILE_BYTES: usize = 800;
+/// The most memory that a file takes without its content: here, in the monitor and in the stored copy.
+const FILE_BYTES: usize = 1_200;
 
 impl ConfigTree {
     /// Finds the sites of all roots.
