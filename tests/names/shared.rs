@@ -159,7 +159,7 @@ fn sites_outlast_a_restart_while_their_files_cannot_be_read() -> anyhow::Result<
     members.add_caddy(0, &["nas.example.org", "wiki.example.org"])?;
     members.cluster.start()?;
     let directory = members.directories[0].path().to_owned();
-    let is_stored = |entry: fs::DirEntry| entry.path().extension() == Some("sites".as_ref());
+    let is_stored = |entry: fs::DirEntry| entry.path().extension() == Some("items".as_ref());
     ensure!(eventually(|| {
         fs::read_dir(directory.join(".state/recovery"))
             .is_ok_and(|entries| entries.flatten().any(is_stored))

@@ -23,7 +23,12 @@ fn sources(directory: &str, select: impl Fn(&Path) -> bool) -> anyhow::Result<St
 
 /// Returns the code and the severity of every kind that the program declares.
 fn declared() -> anyhow::Result<BTreeSet<(String, String)>> {
-    let text = sources("crates", |file| !file.starts_with("base/problems"))?;
+    let is_product = |file: &Path| {
+        !file.starts_with("base/problems")
+            && !file.starts_with("dev")
+            && !file.ends_with("tests.rs")
+    };
+    let text = sources("crates", is_product)?;
     let kinds = text.split("Kind::").skip(1).filter_map(|rest| {
         let (severity, rest) = rest.split_once('(')?;
         let code = rest.trim_start().strip_prefix('"')?.split('"').next()?;

@@ -71,14 +71,14 @@ fn three_members_with_random_items_give_the_same_answers() -> anyhow::Result<()>
 fn a_member_answers_its_own_traefik_names_with_its_own_address() -> anyhow::Result<()> {
     let directory = TempDir::new()?;
     let mut cluster = start(directory.path(), 2)?;
-    let claims = [0, 1].map(|member| claim(member, Kind::TraefikFile, "d0.example.org"));
+    let claims = [0, 1].map(|member| claim(member, Kind::TraefikFile, "name-d0.example.org"));
     for member in [0, 1] {
         apply(cluster.node_mut(member), member, &claims, directory.path())?;
     }
     eventually(|| {
         for (member, owners) in [(0, &claims[..1]), (1, &claims[1..]), (2, &claims[..])] {
             let expected = owners.iter().map(Claim::address).collect();
-            let reply = cluster.node(member).query("d0.example.org")?;
+            let reply = cluster.node(member).query("name-d0.example.org")?;
             ensure!(reply.addresses == expected, "member {member}: {reply:?}");
         }
         Ok(())
@@ -90,10 +90,10 @@ fn a_held_site_yields_neither_to_its_container_nor_to_an_inner_proxy() -> anyhow
     let directory = TempDir::new()?;
     let mut cluster = start(directory.path(), 2)?;
     let claims = [
-        claim(0, Kind::Caddy { has_tls: true }, "d0.example.org"),
-        claim(1, Kind::ContainerName, "d0.example.org"),
-        claim(0, Kind::Caddy { has_tls: true }, "d1.example.org"),
-        claim(1, Kind::Nginx { has_tls: false }, "d1.example.org"),
+        claim(0, Kind::Caddy { has_tls: true }, "name-d0.example.org"),
+        claim(1, Kind::ContainerName, "name-d0.example.org"),
+        claim(0, Kind::Caddy { has_tls: true }, "name-d1.example.org"),
+        claim(1, Kind::Nginx { has_tls: false }, "name-d1.example.org"),
     ];
     for member in [0, 1] {
         apply(cluster.node_mut(member), member, &claims, directory.path())?;
@@ -102,7 +102,7 @@ fn a_held_site_yields_neither_to_its_container_nor_to_an_inner_proxy() -> anyhow
 
     cluster.node_mut(0).stop()?;
     let survivor = cluster.node(1);
-    for name in ["d0.example.org", "d1.example.org"] {
+    for name in ["name-d0.example.org", "name-d1.example.org"] {
         let explanation = eventually(|| {
             let (_, explanation) = survivor.get(&format!("/api/v1/explain?name={name}"))?;
             ensure!(explanation.contains("cannot be reached"), "{explanation}");
@@ -157,7 +157,7 @@ fn random_claims(random: &mut SeededRng, proxy_hosts: usize) -> Vec<Claim> {
             claims.push(claim(
                 member,
                 kind,
-                &format!("{prefix}d{domain}.example.org"),
+                &format!("{prefix}name-d{domain}.example.org"),
             ));
         }
     }
@@ -180,7 +180,8 @@ fn apply(
             _ if claim.member != member => {}
             Kind::Label => node.run(&format!("labelled{number}"), &[&claim.name]),
             Kind::ContainerName => {
-                let id = claim.name.trim_suffix(".example.org");
+                // The engine calls a container `name-ID`.
+                let id = claim.name.trim_prefix("name-").trim_suffix(".example.org");
                 node.run(id, &["unused.example.net"]);
             }
             Kind::TraefikFile | Kind::Caddy { .. } | Kind::Nginx { .. } => {}
@@ -222,7 +223,7 @@ fn apply_files(member: usize, claims: &[Claim], directory: &Path) -> anyhow::Res
 
 /// Checks that all members agree on the names of a domain, and give its own name to the right claims.
 fn check(cluster: &TestCluster, domain: usize, claims: &[Claim]) -> anyhow::Result<()> {
-    let apex = format!("d{domain}.example.org");
+    let apex = format!("name-d{domain}.example.org");
     let of_domain: Vec<_> = claims
         .iter()
         .filter(|claim| claim.name.ends_with(&apex))
