@@ -61,6 +61,8 @@ struct InventoryState {
     ledger: ItemLedger,
     /// The stored items, until the first edit ends. Most are replaced by then, and need never be charged.
     recalled: Vec<Item>,
+    /// The first stored item that did not fit into the memory, until the source forgets it.
+    unrestored: Option<MemoryRefusal>,
     /// The last day on which no item was in doubt.
     confirmed_day: u64,
     has_history: bool,
@@ -119,6 +121,7 @@ impl Inventory {
         let state = InventoryState {
             ledger: ItemLedger::new(&settings),
             recalled: Vec::new(),
+            unrestored: None,
             confirmed_day: 0,
             has_history: false,
             reached: LoadState::Starting,

@@ -2,7 +2,7 @@
 //!
 //! After a power cut, a source may be away for longer than this server. Its names should not get their public
 //! addresses meanwhile. `HASH` is the FNV-1a hash of the lines that identify the source, in 16 hexadecimal
-//! digits. [`format`] describes the content.
+//! digits. [`mod@format`] describes the content.
 //!
 //! The server works without the file, so a failure to read or write it raises no problem.
 
@@ -18,7 +18,7 @@ use std::{fs, io};
 
 use fnv::FnvHasher;
 use parking_lot::Mutex;
-use portolan_memory::GrowthBudget;
+use portolan_memory::{GrowthBudget, NotEnoughMemory};
 use portolan_runtime::clock::{self, TimeOfDay};
 use portolan_state::{RecoveryFile, StateDirectory};
 use portolan_table::{SourceKind, TableLayerId};
@@ -94,18 +94,27 @@ impl ItemStore {
 
     /// Returns the copy, unless it is missing, damaged, older than `max_days` or too large for the memory.
     pub async fn read(&self, max_days: Option<u64>) -> Option<StoredCopy> {
+        self.try_read(max_days).await.ok()?
+    }
+
+    /// Reads like [`read`](Self::read), but fails for a copy that is too large for the memory.
+    pub(crate) async fn try_read(
+        &self,
+        max_days: Option<u64>,
+    ) -> Result<Option<StoredCopy>, NotEnoughMemory> {
         let file = self.file();
-        let path = file.path()?;
         let kinds = self.kinds;
         let layers = self.layers.clone();
         let read = move || {
-            let size = usize::try_from(path.metadata().ok()?.len()).ok()?;
-            GrowthBudget::check(size.saturating_mul(READ_FACTOR)).ok()?;
-            Some(file.read()?.decode(kinds, &layers))
+            let metadata = file.path().and_then(|path| path.metadata().ok());
+            let size = metadata.map_or(0, |metadata| metadata.len());
+            let size = usize::try_from(size).unwrap_or(usize::MAX);
+            GrowthBudget::check(size.saturating_mul(READ_FACTOR))?;
+            Ok(file.read().map(|stored| stored.decode(kinds, &layers)))
         };
-        let copy = spawn_blocking(read).await.ok()??;
-        let age = StoredCopy::day_of(clock::time_of_day()).saturating_sub(copy.day);
-        max_days.is_none_or(|max| age <= max).then_some(copy)
+        let copy: Option<StoredCopy> = spawn_blocking(read).await.unwrap_or(Ok(None))?;
+        let today = StoredCopy::day_of(clock::time_of_day());
+        Ok(copy.filter(|copy| max_days.is_none_or(|max| today.saturating_sub(copy.day) <= max)))
     }
 
     /// Stores the current `items`, unless the file has them already. Returns whether it had to be written.

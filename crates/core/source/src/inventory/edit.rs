@@ -82,6 +82,9 @@ impl<'a> InventoryEdit<'a> {
     pub fn forget_earlier(&mut self, is_gone: impl Fn(&LocalSource) -> bool) {
         self.state.recalled.retain(|item| !is_gone(&item.source));
         self.state.ledger.forget_earlier(&is_gone);
+        self.state
+            .unrestored
+            .take_if(|refusal| is_gone(&refusal.source));
     }
 
     /// Drops the rows of earlier items for the names that the source can no longer have.
@@ -158,9 +161,8 @@ impl<'a> InventoryEdit<'a> {
 
     fn report_refusal(&mut self) {
         let state = &mut *self.state;
-        if let (Some(refusal), Some(describe)) =
-            (&self.refusal, self.shared.settings.refusal_problem)
-        {
+        let refusal = self.refusal.as_ref().or(state.unrestored.as_ref());
+        if let (Some(refusal), Some(describe)) = (refusal, self.shared.settings.refusal_problem) {
             let problem = describe(refusal).with_plugin(self.shared.settings.directive);
             state.refusal_kind = Some(problem.kind);
             state.reporter.replace(problem.kind, [problem]);
@@ -195,7 +197,9 @@ impl Drop for InventoryEdit<'_> {
     fn drop(&mut self) {
         let spend = &mut |bytes| self.budget.spend(bytes);
         for item in std::mem::take(&mut self.state.recalled) {
-            self.state.ledger.restore(item, spend);
+            if let Err(refusal) = self.state.ledger.restore(item, spend) {
+                self.state.unrestored.get_or_insert(refusal);
+            }
         }
         self.report_refusal();
         self.schedule_retry();

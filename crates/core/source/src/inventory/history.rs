@@ -5,10 +5,11 @@ use std::sync::Arc;
 use portolan_memory::{GrowthBudget, NotEnoughMemory};
 use portolan_runtime::Tasks;
 use portolan_state::StateDirectory;
+use portolan_table::LocalSource;
 
 use super::Inventory;
 use super::ledger::Tenure;
-use crate::{Item, ItemStore, StoredCopy};
+use crate::{Item, ItemStore, MemoryRefusal, StoredCopy};
 
 /// The file for the items of one group, or for all items.
 #[derive(Debug)]
@@ -42,14 +43,19 @@ impl Inventory {
             let is_inherited = predecessor.is_some_and(|predecessor| {
                 group.as_ref().is_none_or(|group| predecessor.covers(group))
             });
-            if !is_inherited
-                && let Some(mut copy) = store.read(self.0.settings.max_stored_days).await
-            {
-                if let Some(mut others) = recalled.take() {
-                    copy.items.append(&mut others.items);
-                    copy.day = copy.day.min(others.day);
+            if is_inherited {
+                continue;
+            }
+            match store.try_read(self.0.settings.max_stored_days).await {
+                Ok(Some(mut copy)) => {
+                    if let Some(mut others) = recalled.take() {
+                        copy.items.append(&mut others.items);
+                        copy.day = copy.day.min(others.day);
+                    }
+                    recalled = Some(copy);
                 }
-                recalled = Some(copy);
+                Ok(None) => {}
+                Err(error) => self.note_unread(group.as_ref(), error),
             }
         }
         if let Some(copy) = recalled {
@@ -72,6 +78,16 @@ impl Inventory {
         state.recalled = items;
         state.confirmed_day = day;
         state.has_history = true;
+    }
+
+    /// Records that a copy is too large to read. An item with the name of its group stands for all of it.
+    fn note_unread(&self, group: Option<&Arc<str>>, error: NotEnoughMemory) {
+        let settings = &self.0.settings;
+        let group = group.map_or_else(|| settings.variant.as_str().into(), Arc::clone);
+        self.0.state.lock().unrestored = settings.kinds.first().map(|kind| MemoryRefusal {
+            source: LocalSource::new(kind, Arc::clone(&group), group),
+            error,
+        });
     }
 
     fn may_inherit(&self, predecessor: &Self) -> bool {

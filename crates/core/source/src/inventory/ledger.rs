@@ -143,13 +143,15 @@ impl ItemLedger {
     }
 
     /// Adds a stored item, unless the source has reported it or it does not fit into the memory.
-    pub(super) fn restore(&mut self, item: Item, spend: Spend<'_>) {
+    pub(super) fn restore(&mut self, item: Item, spend: Spend<'_>) -> Result<(), MemoryRefusal> {
         let key = (item.layer, item.source.clone());
-        if !self.entries.contains_key(&key)
-            && spend(self.estimate(&item.source, &item.rows)).is_ok()
-        {
+        if !self.entries.contains_key(&key) {
+            let (_, source) = key;
+            spend(self.estimate(&source, &item.rows))
+                .map_err(|error| MemoryRefusal { source, error })?;
             self.insert(item, Tenure::Stored);
         }
+        Ok(())
     }
 
     /// Adds or replaces an item, without charging it.

@@ -81,8 +81,8 @@ fn a_group_that_is_out_of_reach_keeps_its_items() {
 #[test]
 fn earlier_items_stay_until_they_are_reported_or_forgotten() {
     let mut lab = Lab::new();
-    lab.ledger.restore(item("a", 1), &mut |_| Ok(()));
-    lab.ledger.restore(item("b", 2), &mut |_| Ok(()));
+    lab.ledger.restore(item("a", 1), &mut |_| Ok(())).unwrap();
+    lab.ledger.restore(item("b", 2), &mut |_| Ok(())).unwrap();
     lab.ledger.insert(item("c", 3), Tenure::Inherited);
     assert_eq!(lab.list([]), "a=1:SourceAway b=2:SourceAway c=3");
     assert_eq!(lab.list([item("a", 1)]), "a=1");
@@ -138,9 +138,9 @@ fn known_names_stay_when_new_ones_do_not_fit() {
     let mut lab = Lab::new();
     lab.list([item("a", 1), file(&["x"])]);
     lab.room = lab.ledger.name_bytes;
-    let list = [item("a", 2), item("b", 3), file(&["v", "w", "x"])];
+    let list = [item("a", 2), file(&["v", "w", "x"]), item("b", 3)];
     assert_eq!(lab.list(list), "a=2 file=1=1");
-    assert_eq!(lab.refused, ["b", "file"]);
+    assert_eq!(lab.refused, ["file", "b"]);
 }
 
 #[test]
