@@ -13,7 +13,7 @@ use portolan_table::RecordSource;
 use crate::site::{Site, link_order};
 use crate::words;
 
-/// What becomes of one site.
+/// The result of applying the rules to one site.
 #[derive(Clone, Debug)]
 pub(crate) enum SiteOutcome {
     /// It gets its name, with these addresses.

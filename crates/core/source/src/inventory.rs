@@ -1,8 +1,8 @@
 //! The items of one source, and all that happens to them on their way to the record table.
 //!
-//! A source only says what it knows: these are my items, or that group is out of reach. The inventory sends
-//! what has changed, announces the progress, holds what has gone or is in doubt, charges the memory, reports
-//! outages, keeps a copy in the state directory, and passes the items on at a reload.
+//! A source reports its items, or that a group of them is out of reach. The inventory sends the changed rows to
+//! the table, and updates the load state. It holds removed and unreachable items, checks that new ones fit into
+//! the memory, and reports outages. It also stores a copy, and passes the items on at a reload.
 //!
 //! Items from before a restart or a reload are called *earlier* ones. They are served until the source
 //! reports them again, or [forgets](InventoryEdit::forget_earlier) them.

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-/// What a source knows about an item besides its identity and its rows.
+/// The place, the link and the state of an item.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ItemFacts {
     /// Where it is defined or runs.

@@ -461,7 +461,7 @@ impl QueryFacts {
             "." => quoted(query_block),
             _ => query_block.clone(),
         };
-        // Nobody can write such names into a server block.
+        // These names come from an engine, an API or another member, so the block needs their directive.
         let is_discovered = owner.source_kind().group.has_connection || owner.is(&OTHER);
         let remedy = if is_discovered {
             format!("Add {directive} to {}.", query_block.name)
