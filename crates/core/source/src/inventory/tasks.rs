@@ -95,7 +95,9 @@ impl Inventory {
             let state = self.0.state.lock();
             // The names of a host without an address have no rows.
             let lacks_address = state.ledger.host().is_some_and(<[_]>::is_empty);
-            if state.reached == LoadState::Starting || lacks_address {
+            // The file has items that did not fit into the memory, and a higher limit brings them back.
+            let is_incomplete = state.unrestored.is_some();
+            if state.reached == LoadState::Starting || lacks_address || is_incomplete {
                 return Ok(false);
             }
             let items = state
