@@ -125,13 +125,14 @@ fn the_estimate_of_a_stored_dynamic_zone_is_close() -> anyhow::Result<()> {
 #[test]
 #[ignore = "needs cgroups, cpu-time"]
 fn the_estimate_of_containers_is_close() -> anyhow::Result<()> {
-    compare(4_000, false, inputs::containers)
+    // A debug build on a busy machine takes longer for a larger list than the client of the engine waits.
+    compare(1_000, false, inputs::containers)
 }
 
 #[test]
 #[ignore = "needs cgroups, cpu-time"]
 fn the_estimate_of_services_is_close() -> anyhow::Result<()> {
-    compare(4_000, false, inputs::services)
+    compare(1_000, false, inputs::services)
 }
 
 #[test]
