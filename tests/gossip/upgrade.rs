@@ -61,16 +61,13 @@ fn a_cluster_is_upgraded_and_goes_back_with_no_wrong_answer_and_no_lost_setting(
 fn without_a_secret_members_in_other_subnets_keep_all_names_both_ways() -> anyhow::Result<()> {
     let mut upgrade = RollingUpgrade::new(on_hosts(MEMBERS)?)?;
     separate_all(&mut upgrade.cluster)?;
-    set_seeds(
-        &mut upgrade.cluster,
-        &["10.99.0.1", "10.99.0.2", "10.99.0.3"],
-    );
-    upgrade.start()?;
-    for other in ["node2", "node3"] {
-        await_stored_host(upgrade.state.path(), upgrade.cluster.node(0), other)?;
-    }
-    // From its restart on, only its stored hosts make the first member admit the others.
+    // Only the first member is a seed of the others, so they admit each other as known hosts.
     set_seeds(&mut upgrade.cluster, &["10.99.0.1"]);
+    upgrade.cluster.node_mut(0).settings.seeds = vec!["10.99.0.2".into(), "10.99.0.3".into()];
+    upgrade.start()?;
+    for (member, other) in [(1, "node3"), (2, "node2")] {
+        await_stored_host(upgrade.state.path(), upgrade.cluster.node(member), other)?;
+    }
     for stage in upgrade.stages() {
         let loads = upgrade.run(&stage, |_, _| Ok(()))?;
         upgrade.finish(loads)?;
