@@ -132,11 +132,15 @@ impl ItemLedger {
         {
             let source = item.source.clone();
             let known_rows = known.map(|(_, entry)| &*entry.rows);
+            let offered = item.rows.len();
             item.rows = self.rows_that_fit(&item.rows, known_rows.unwrap_or_default(), spend);
-            if known_rows.is_some() || !item.rows.is_empty() {
-                self.insert(item, Tenure::Reported);
+            if known_rows.is_none() && item.rows.is_empty() {
+                return Err(MemoryRefusal { source, error });
             }
-            return Err(MemoryRefusal { source, error });
+            if item.rows.len() < offered {
+                self.insert(item, Tenure::Reported);
+                return Err(MemoryRefusal { source, error });
+            }
         }
         self.insert(item, Tenure::Reported);
         Ok(())

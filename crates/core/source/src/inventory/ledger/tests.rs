@@ -144,6 +144,14 @@ fn known_names_stay_when_new_ones_do_not_fit() {
 }
 
 #[test]
+fn an_item_whose_names_all_fit_is_not_refused() {
+    let mut lab = Lab::new();
+    lab.room = lab.ledger.name_bytes;
+    assert_eq!(lab.list([item("a", 1)]), "a=1");
+    assert!(lab.refused.is_empty());
+}
+
+#[test]
 fn an_item_is_not_held_without_room_for_that() {
     let mut lab = Lab::new();
     lab.list([item("a", 1)]);
