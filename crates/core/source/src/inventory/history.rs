@@ -81,7 +81,7 @@ impl Inventory {
     }
 
     /// Records that a copy is too large to read. An item with the name of its group stands for all of it.
-    fn note_unread(&self, group: Option<&Arc<str>>, error: NotEnoughMemory) {
+    pub(super) fn note_unread(&self, group: Option<&Arc<str>>, error: NotEnoughMemory) {
         let settings = &self.0.settings;
         let group = group.map_or_else(|| settings.variant.as_str().into(), Arc::clone);
         self.0.state.lock().unrestored = settings.kinds.first().map(|kind| MemoryRefusal {
@@ -132,7 +132,7 @@ impl Inventory {
         groups.is_empty() || groups.contains(group)
     }
 
-    fn stores(&self, directory: &StateDirectory) -> Vec<GroupStore> {
+    pub(super) fn stores(&self, directory: &StateDirectory) -> Vec<GroupStore> {
         let settings = &self.0.settings;
         let store = |group: Option<&Arc<str>>| {
             let identity = [

@@ -90,7 +90,10 @@ impl Inventory {
     }
 
     /// Updates one copy, unless that may be better than what is known now. Returns whether it was written.
-    async fn store(&self, GroupStore { group, store }: &mut GroupStore) -> io::Result<bool> {
+    pub(super) async fn store(
+        &self,
+        GroupStore { group, store }: &mut GroupStore,
+    ) -> io::Result<bool> {
         let encoded = {
             let state = self.0.state.lock();
             // The names of a host without an address have no rows.

@@ -1,6 +1,9 @@
 use std::time::Duration;
 
+use portolan_memory::NotEnoughMemory;
 use portolan_problems::Problem;
+use portolan_state::StateDirectory;
+use tempfile::TempDir;
 
 use super::*;
 use crate::fixture::{LAYER, item, settings, summary};
@@ -106,6 +109,29 @@ async fn the_problems_end_with_the_tasks() {
     server.tasks.cancel();
     server.tasks.wait().await;
     assert_eq!(server.problem_count(), 0);
+}
+
+#[tokio::test]
+async fn a_copy_that_did_not_fit_is_kept_until_the_source_forgets_its_items() {
+    let directory = TempDir::new().unwrap();
+    let mut server = TestServer::new(LAYER);
+    let state = StateDirectory::new(Some(directory.path().to_owned()));
+    let mut stores = server.inventory.stores(&state);
+    let shortage = NotEnoughMemory {
+        limit_mib: 64,
+        free_mib: 0,
+    };
+    server.inventory.note_unread(None, shortage);
+    {
+        let mut edit = server.inventory.edit();
+        edit.put(item("a", 1));
+        edit.advance(LoadState::Partial);
+    }
+    assert_eq!(server.next().await, "a=1");
+    assert!(!server.inventory.store(&mut stores[0]).await.unwrap());
+
+    server.inventory.edit().forget_earlier(|_| true);
+    assert!(server.inventory.store(&mut stores[0]).await.unwrap());
 }
 
 /// An inventory, and the end of the channel that the record table would have.
