@@ -6,11 +6,10 @@
 pub(crate) mod former_sites;
 
 use std::collections::BTreeMap;
-use std::hash::Hasher as _;
 use std::sync::Arc;
 
-use fnv::FnvHasher;
 use portolan_file_watch::{FileTaskError, blocking};
+use portolan_source::hashed_file_name;
 use portolan_state::{RecoveryFile, StateDirectory};
 
 use crate::container::ProxyFacts;
@@ -76,13 +75,7 @@ impl FactsStore {
 }
 
 fn file(directory: &StateDirectory, root: &str) -> RecoveryFile<ProxyFacts> {
-    RecoveryFile::new(directory, &file_name(root, "proxy"))
-}
-
-fn file_name(identity: &str, extension: &str) -> String {
-    let mut hasher = FnvHasher::default();
-    hasher.write(identity.as_bytes());
-    format!("{:016x}.{extension}", hasher.finish())
+    RecoveryFile::new(directory, &hashed_file_name(root, "proxy"))
 }
 
 #[cfg(test)]

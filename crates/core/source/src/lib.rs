@@ -46,7 +46,7 @@ pub use self::item::{Item, NoRowsReason};
 pub use self::lookup::{LayerRole, LookupSettings, SourceLayer};
 pub use self::sender::{RowSender, TableClosed};
 pub use self::started::{ReadinessGate, StartedSource};
-pub use self::store::{ItemStore, StoredCopy, WritePace};
+pub use self::store::{ItemStore, StoredCopy, WritePace, hashed_file_name};
 
 /// The settings of a directive that puts names into the record table.
 pub trait NameSource: Clone + Debug + Eq + Send + Sync + 'static {

@@ -72,6 +72,9 @@ const READ_FACTOR: usize = 8;
 static WRITING: Mutex<()> = Mutex::new(());
 
 impl ItemStore {
+    /// The age in days after which most sources no longer serve their copy.
+    pub const USUAL_MAX_DAYS: u64 = 7;
+
     /// Creates the store of a source whose items have these `kinds` and `layers`. `identity` must
     /// distinguish the source from all others.
     pub fn new(
@@ -80,11 +83,9 @@ impl ItemStore {
         kinds: &'static [&'static SourceKind],
         layers: &[TableLayerId],
     ) -> Self {
-        let mut hasher = FnvHasher::default();
-        hasher.write(identity.join("\n").as_bytes());
         Self {
             directory: directory.clone(),
-            name: format!("{:016x}.{EXTENSION}", hasher.finish()),
+            name: hashed_file_name(&identity.join("\n"), EXTENSION),
             kinds,
             layers: layers.to_vec(),
             written: None,
@@ -178,6 +179,13 @@ impl ItemStore {
     fn file(&self) -> RecoveryFile<StoredItems> {
         RecoveryFile::new(&self.directory, &self.name)
     }
+}
+
+/// Returns the name of a file in `recovery` that belongs to whatever `identity` describes.
+pub fn hashed_file_name(identity: &str, extension: &str) -> String {
+    let mut hasher = FnvHasher::default();
+    hasher.write(identity.as_bytes());
+    format!("{:016x}.{extension}", hasher.finish())
 }
 
 fn hash_of(items: &StoredItems) -> u64 {

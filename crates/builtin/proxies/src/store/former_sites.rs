@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use portolan_file_watch::{FileTaskError, blocking};
 use portolan_proto::Name;
-use portolan_source::{Inventory, Item, SourceContext};
+use portolan_source::{Inventory, Item, SourceContext, hashed_file_name};
 use portolan_state::{RecoveryFile, StateDirectory};
 use portolan_table::{SitePort, WildcardDepth};
 use serde::{Deserialize, Serialize};
@@ -63,7 +63,7 @@ impl FormerSites {
     /// `variant` has the settings that complete names.
     fn new(directory: &StateDirectory, roots: &[String], variant: &str) -> Self {
         let files = roots.iter().map(|root| {
-            let name = super::file_name(&format!("{root}{variant}"), "sites");
+            let name = hashed_file_name(&format!("{root}{variant}"), "sites");
             (root.as_str().into(), RecoveryFile::new(directory, &name))
         });
         Self(files.collect())

@@ -6,7 +6,7 @@ use std::time::Duration;
 use portolan_problems::Problem;
 use portolan_table::SourceKind;
 
-use crate::{MemoryRefusal, NameSource};
+use crate::{ItemStore, MemoryRefusal, NameSource};
 
 /// The settings of an [`Inventory`](crate::Inventory).
 #[derive(Clone, Debug)]
@@ -51,7 +51,7 @@ impl InventorySettings {
             inherits_any_variant: false,
             removal_hold: Duration::from_secs(5),
             marks_doubt: true,
-            max_stored_days: Some(7),
+            max_stored_days: Some(ItemStore::USUAL_MAX_DAYS),
             name_bytes: 1_700,
             refusal_problem,
         }

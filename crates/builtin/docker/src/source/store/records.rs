@@ -1,14 +1,14 @@
 //! Decides which records of an engine are stored, and which of the stored ones are still valid.
 
 use portolan_proto::Rdata;
-use portolan_source::{Item, StoredCopy};
+use portolan_source::{Item, ItemStore, StoredCopy};
 use portolan_table::HoldReason;
 
 use crate::config::DockerConfig;
 use crate::naming::screening::is_outside;
 
 /// The age in days after which records are no longer served.
-pub(super) const MAX_RECORD_DAYS: u64 = 7;
+pub(super) const MAX_RECORD_DAYS: u64 = ItemStore::USUAL_MAX_DAYS;
 
 /// The number of records that are stored for an engine. The estimate of a container's memory relies on it.
 pub(super) const MAX_RECORDS: usize = 16_384;
