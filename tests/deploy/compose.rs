@@ -37,7 +37,7 @@ fn compose(file: &str, variables: &[(&str, &str)]) -> Command {
 
 fn server_files() -> anyhow::Result<Vec<PathBuf>> {
     let mut files = with_extension("compose", "yml")?;
-    files.push(deploy("home/compose.yml"));
+    files.extend(["home/compose.yml", "proxy/compose.yml"].map(deploy));
     Ok(files)
 }
 
@@ -94,7 +94,12 @@ fn each_compose_file_builds_the_image_or_takes_its_name_from_a_variable() -> any
 fn a_missing_required_variable_is_named() -> anyhow::Result<()> {
     require(&["docker-compose"])?;
     for file in server_files()? {
-        let complete = ["host.yml", "blocking.yml", "home/compose.yml"];
+        let complete = [
+            "host.yml",
+            "blocking.yml",
+            "home/compose.yml",
+            "proxy/compose.yml",
+        ];
         let needs_variables = !complete.iter().any(|name| file.ends_with(name));
         let output = compose(&file.display().to_string(), &[]).output()?;
         ensure!(

@@ -12,8 +12,9 @@ use crate::cli::fixture::{BINARY, run_to_completion};
 use crate::dynupdate::fixture::key_file;
 
 /// The environment variables that the deployments set for their servers.
-const ENVIRONMENT: [&str; 5] = [
+const ENVIRONMENT: [&str; 6] = [
     "CF_API_TOKEN=example",
+    "CLUSTER_SECRET=0123456789abcdef",
     "GANDI_PAT=example",
     "PORTOLAN_PUBLIC_SECRET=example",
     "KUBERNETES_SERVICE_HOST=127.0.0.1",

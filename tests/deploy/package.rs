@@ -250,6 +250,27 @@ fn the_service_takes_commands_right_after_a_restart_and_reloads() -> anyhow::Res
     })
 }
 
+#[test]
+#[ignore = "needs the static binary: just test-packaged"]
+fn a_variable_selects_the_corefile_for_a_proxy_machine() -> anyhow::Result<()> {
+    let directory = packages()?;
+    let debian = DebianContainer::start(directory.path())?;
+    let script = format!(
+        "set -e; dpkg --install /packages/portolan_*-1_*.deb
+         mkdir /etc/caddy
+         printf 'wiki.example.org {{\\nreverse_proxy app\\n}}\\n' >/etc/caddy/Caddyfile
+         chmod -R a+rX /etc/caddy
+         echo PORTOLAN_COREFILE=/usr/share/portolan/proxy/Corefile >/etc/portolan/env
+         echo CLUSTER_SECRET=0123456789abcdef >>/etc/portolan/env
+         echo PROXY_FILES=/etc/caddy >>/etc/portolan/env
+         echo HOSTIP={HOST_IP} >>/etc/portolan/env
+         systemctl restart portolan"
+    );
+    debian.run(&script).with_context(|| debian.log())?;
+    debian.await_name("127.0.0.1", "54", "wiki.example.org")?;
+    debian.await_name("127.0.0.1", "54", "nas.home.arpa")
+}
+
 fn only_a_purge_removes_the_configuration_and_the_state(
     debian: &DebianContainer,
 ) -> anyhow::Result<()> {
