@@ -4,6 +4,7 @@
 //! and the hosts that their matchers pick.
 
 mod address;
+mod backends;
 mod imports;
 mod lexer;
 mod options;
@@ -137,6 +138,7 @@ impl<'b, 't> SiteCollector<'b, 't> {
         let of_directives = routes.directive_cost * size_of::<Directive>();
         self.budget
             .hold(2 * (size_of::<SiteBlock<'_>>() + of_words + of_directives));
+        self.budget.hold(routes.backends.memory());
         match route_name {
             Some(name) => drop(self.named_routes.insert(name.to_owned(), routes)),
             None => self.sites.push(SiteBlock { addresses, routes }),

@@ -14,6 +14,7 @@ use crate::items::{ItemSettings, SiteGrouping};
 use crate::reader::ProxyReader;
 use crate::site::Site;
 use crate::tree::SiteSearch;
+use crate::words::source_of;
 
 /// The usual settings for the items of `proxy-names`.
 pub(crate) const ITEM_SETTINGS: ItemSettings = ItemSettings {
@@ -112,6 +113,22 @@ impl ProxyFixture {
             })
             .collect();
         texts.join(" ")
+    }
+
+    /// Returns the sorted names that have a backend in their facts, as in `a=app:80 b=wiki`.
+    pub(crate) async fn backends(&self) -> String {
+        let search = self.search().await;
+        let mut pairs = Vec::new();
+        for site in &search.sites {
+            let source = source_of(site);
+            if let Some(backend) = &source.facts().backend {
+                let name = site.name.to_string();
+                let name = name.trim_end_matches('.').trim_end_matches(".example.org");
+                pairs.push(format!("{name}={backend}"));
+            }
+        }
+        pairs.sort();
+        pairs.join(" ")
     }
 
     /// Removes the configured path from a text.

@@ -10,6 +10,7 @@
 
 #![forbid(unsafe_code)]
 
+mod backend;
 mod caddy;
 mod container;
 mod decision;

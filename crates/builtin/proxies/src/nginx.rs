@@ -1,5 +1,6 @@
 //! Finds the sites in the files of nginx, and of the programs that are built on it.
 
+mod backends;
 mod lexer;
 mod listen;
 mod locations;
@@ -230,6 +231,7 @@ impl<'t> NginxWalk<'_, 't> {
                 (Statement::SslOn, Some(server)) => server.has_ssl_on = true,
                 (Statement::Certificate, Some(server)) => server.has_certificate = true,
                 (Statement::Files, Some(server)) => server.has_files = true,
+                (Statement::Backend(backend), Some(server)) => server.backend.clone_from(backend),
                 (Statement::Routing(step), Some(server)) => server.routing.add(*step),
                 (Statement::Location(kind, statements), Some(server)) => {
                     self.budget.hold(ENTRY_BYTES);

@@ -30,6 +30,8 @@ pub(crate) struct SiteService {
     pub(crate) action: SiteAction,
     /// The number of labels that the name matches if it is a wildcard.
     pub(crate) wildcard_depth: WildcardDepth,
+    /// The server to which it passes requests, as `HOST` or `HOST:PORT`, if the files leave no doubt.
+    pub(crate) backend: Option<Arc<str>>,
 }
 
 /// A file, with a line in it if that is known.

@@ -11,6 +11,7 @@ mod metrics;
 mod report;
 mod router;
 mod routers;
+mod services;
 mod source;
 mod text;
 mod words;

@@ -8,6 +8,7 @@ use portolan_proto::Name;
 use portolan_sites::SiteAction;
 
 use crate::MAX_NAMES;
+use crate::backend::backend_memory;
 use crate::caddy::{self, CaddyFile};
 use crate::container::KnownContainer;
 use crate::environment::EnvVariables;
@@ -161,6 +162,7 @@ impl ConfigTree {
                         routed.route.action
                     },
                     wildcard_depth: routed.wildcard_depth,
+                    backend: routed.backend.clone(),
                 };
                 findings.add_site(routed.name.clone(), place, service);
             }
@@ -182,7 +184,11 @@ impl ConfigFile {
 /// Estimates the memory of a file of Traefik that has these names.
 pub(crate) fn routers_memory(names: &[RoutedName]) -> usize {
     let of_names: usize = names.iter().map(|routed| routed.name.as_wire().len()).sum();
-    FILE_BYTES + size_of_val(names) + of_names
+    let of_backends: usize = names
+        .iter()
+        .map(|routed| backend_memory(routed.backend.as_deref()))
+        .sum();
+    FILE_BYTES + size_of_val(names) + of_names + of_backends
 }
 
 impl ConfigRoot {

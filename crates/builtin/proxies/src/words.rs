@@ -63,6 +63,7 @@ pub(crate) fn source_of(site: &Site) -> LocalSource {
     let facts = ItemFacts {
         place: Some(place),
         link: site.service.port.map(link),
+        backend: site.service.backend.clone(),
         ..ItemFacts::default()
     };
     LocalSource::new(kind, Arc::clone(&site.root), site.name.to_string().into()).with_facts(facts)

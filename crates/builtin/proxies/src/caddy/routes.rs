@@ -5,6 +5,7 @@ use std::collections::HashMap;
 use portolan_sites::caddy::{Directive, DirectiveKind, Matcher};
 
 use super::address::with_variables;
+use super::backends::Backends;
 use super::syntax::{Line, Word};
 use crate::environment::EnvVariables;
 
@@ -28,6 +29,7 @@ pub(super) struct Routes<'t> {
     pub(super) has_tls: bool,
     /// Whether some lines could not be read, which may have further matchers.
     pub(super) has_gap: bool,
+    pub(super) backends: Backends,
 }
 
 /// A walk through the lines of a site or of a named route.
@@ -54,6 +56,7 @@ impl<'t> Routes<'t> {
             scopes: Vec::new(),
         };
         walk.routes.directives = walk.read_block(lines);
+        walk.routes.backends = Backends::of(lines, variables);
         walk.routes
     }
 
@@ -181,7 +184,7 @@ impl<'t> Routes<'t> {
 
 /// Returns the words of each condition of a named matcher, which has one on its line or several in its block.
 /// A gap gives a condition without words.
-fn conditions_of<'l, 't>(definition: &'l Line<'t>) -> Vec<Vec<&'l Word<'t>>> {
+pub(super) fn conditions_of<'l, 't>(definition: &'l Line<'t>) -> Vec<Vec<&'l Word<'t>>> {
     let words_of = |words: &'l [Word<'t>], block: &'l Option<Vec<Line<'t>>>| match (words, block) {
         // A block with one line is the same as that line after `not`.
         ([not], Some(block)) if let [only] = &block[..] => {

@@ -72,6 +72,7 @@ impl<'r, 't> SiteReader<'r, 't> {
             // The part that cannot be read may pick names.
             let service = SiteService {
                 action: self.action(site, &address.host, picks_names || has_gap),
+                backend: site.routes.backends.for_host(&address.host),
                 ..self.service(std::slice::from_ref(address), site, &binds)
             };
             let is_idle = service.action == SiteAction::Rejects;
@@ -95,6 +96,7 @@ impl<'r, 't> SiteReader<'r, 't> {
                 } else {
                     self.action(site, &host, true)
                 };
+                service.backend = routes.backends.for_host(&host);
                 add_host(findings, &host, word.place(), &service);
             }
             if has_unlisted_names {
@@ -196,6 +198,7 @@ impl<'r, 't> SiteReader<'r, 't> {
             listeners,
             action: SiteAction::Serves,
             wildcard_depth: WildcardDepth::One,
+            backend: None,
         }
     }
 

@@ -1,6 +1,7 @@
 //! Works out what a `server` block of nginx does, and where it listens.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use portolan_sites::{Listener, SiteAction};
 use portolan_table::{SitePort, WildcardDepth};
@@ -19,6 +20,7 @@ pub(super) struct ServerBlock<'t> {
     /// Whether it has files of its own to serve, or inherits some.
     pub(super) has_files: bool,
     pub(super) routing: Routing,
+    pub(super) backend: Option<Arc<str>>,
     /// Its locations whose effect depends on an include.
     pub(super) locations: Vec<(LocationKind, &'t [Statement])>,
     /// Its includes that lead out of the configured paths.
@@ -75,6 +77,7 @@ impl ServerBlock<'_> {
                 SiteAction::Serves
             },
             wildcard_depth: WildcardDepth::Any,
+            backend: self.backend.clone(),
         }
     }
 }

@@ -1,10 +1,14 @@
 //! Reduces a file of nginx to the statements that decide its names, and where it serves them.
 
+use std::sync::Arc;
+
 use portolan_sites::Listener;
 
+use super::backends::{BlockTarget, Upstreams};
 use super::lexer::{Lexer, Token};
 use super::listen::parse_listen;
 use super::routing::{LocationKind, Routing, RoutingStep};
+use crate::backend::backend_memory;
 use crate::expansion::BYTES_PER_COST;
 use crate::syntax_error::{SyntaxError, SyntaxErrorKind, length_before_zeros};
 use crate::{MAX_DEPTH, MAX_NAMES};
@@ -43,22 +47,26 @@ pub(super) enum Statement {
     Routing(RoutingStep),
     /// A location whose effect depends on an include. The others are reduced to a step.
     Location(LocationKind, Box<[Self]>),
+    /// The backend of a server, as its last statement. It is `None` for an `upstream` without a usable address.
+    Backend(Option<Arc<str>>),
 }
 
 struct Parser<'a> {
     lexer: Lexer<'a>,
     /// The blocks that have not been closed, with the file itself first.
-    blocks: Vec<OpenBlock>,
+    blocks: Vec<OpenBlock<'a>>,
     /// The statements of the `http` block, once that is closed.
     http: Option<Vec<Statement>>,
     stream_map_line: Option<u32>,
     statement_count: usize,
+    upstreams: Upstreams<'a>,
 }
 
-struct OpenBlock {
+struct OpenBlock<'a> {
     context: Context,
     line: u32,
     statements: Vec<Statement>,
+    target: BlockTarget<'a>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -89,16 +97,25 @@ impl NginxFile {
             http: None,
             stream_map_line: None,
             statement_count: 0,
+            upstreams: Upstreams::default(),
         };
         parser.push_block(Context::File, 1);
         let error = parser.read_all().err();
         while parser.close_block() {}
         let top_level = parser.blocks.pop().map(|file| file.statements);
-        let file = Self {
+        let mut file = Self {
             has_http: parser.http.is_some(),
             statements: parser.http.or(top_level).unwrap_or_default().into(),
             stream_map_line: parser.stream_map_line,
         };
+        // An `upstream` may follow the servers that use it.
+        for statement in &mut file.statements {
+            if let Statement::Server(inner) = statement
+                && let Some(Statement::Backend(backend)) = inner.last_mut()
+            {
+                parser.upstreams.resolve(backend);
+            }
+        }
         (file, zeros.or(error))
     }
 
@@ -138,13 +155,14 @@ impl Statement {
             Self::Server(statements) | Self::Location(_, statements) => {
                 statements.iter().map(Self::memory).sum()
             }
+            Self::Backend(backend) => backend_memory(backend.as_deref()),
             Self::Listen(_) | Self::SslOn | Self::Certificate | Self::Files | Self::Routing(_) => 0,
         };
         size_of::<Self>() + of_content
     }
 }
 
-impl Parser<'_> {
+impl<'a> Parser<'a> {
     fn read_all(&mut self) -> Result<(), SyntaxError> {
         let mut words = Vec::new();
         while let Some((token, line)) = self.lexer.next_token()? {
@@ -176,13 +194,15 @@ impl Parser<'_> {
         }
     }
 
-    fn add_directive(&mut self, words: &[Word<'_>]) {
+    fn add_directive(&mut self, words: &[Word<'a>]) {
+        self.upstreams.add_directive(words);
         let Some(block) = self.blocks.last_mut() else {
             return;
         };
         if block.context == Context::Other {
             return;
         }
+        block.target.add_directive(words);
         let text = |word| String::from_utf8_lossy(word).into();
         let count_before = block.statements.len();
         match words {
@@ -212,7 +232,7 @@ impl Parser<'_> {
         self.statement_count += block.statements.len() - count_before;
     }
 
-    fn open_block(&mut self, words: &[Word<'_>], line: u32) -> Result<(), SyntaxError> {
+    fn open_block(&mut self, words: &[Word<'a>], line: u32) -> Result<(), SyntaxError> {
         if self.blocks.len() > MAX_DEPTH {
             return Err(SyntaxErrorKind::TooDeep.at(line));
         }
@@ -224,7 +244,11 @@ impl Parser<'_> {
         if let [(b"map", _), (b"$ssl_preread_server_name", _), ..] = words {
             self.stream_map_line.get_or_insert(line);
         }
-        let context = match (self.blocks.last().map(|outer| outer.context), name) {
+        let outer = self.blocks.last().map(|outer| outer.context);
+        if matches!(outer, Some(Context::File | Context::Http)) {
+            self.upstreams.open_block(words);
+        }
+        let context = match (outer, name) {
             (Some(Context::File), b"http") => Context::Http,
             (Some(Context::File | Context::Http), b"server") => Context::Server,
             (Some(Context::Other), _) => Context::Other,
@@ -241,6 +265,7 @@ impl Parser<'_> {
             context,
             line,
             statements: Vec::new(),
+            target: BlockTarget::default(),
         });
     }
 
@@ -256,17 +281,22 @@ impl Parser<'_> {
 
     /// Closes the innermost block, and returns whether there was one.
     fn close_block(&mut self) -> bool {
-        let Some(block) = self.blocks.pop_if(|block| block.context != Context::File) else {
+        let Some(mut block) = self.blocks.pop_if(|block| block.context != Context::File) else {
             return false;
         };
         match (block.context, self.blocks.last_mut()) {
             (Context::Http, _) => self.http.get_or_insert_default().extend(block.statements),
             (Context::Server, Some(outer)) => {
                 self.statement_count += 1;
+                // It is not counted, so that it brings no file closer to the limit.
+                if let Some(backend) = block.target.backend() {
+                    block.statements.push(Statement::Backend(Some(backend)));
+                }
                 let server = Statement::Server(block.statements.into());
                 outer.statements.push(server);
             }
-            (Context::Location(kind), _) => {
+            (Context::Location(kind), Some(outer)) => {
+                outer.target.add_location(kind, block.target);
                 let count = block.statements.len();
                 let location = Statement::location(kind, block.statements);
                 if matches!(location, Statement::Routing(_)) {
@@ -274,7 +304,8 @@ impl Parser<'_> {
                 }
                 self.add_routing(location);
             }
-            (Context::Condition, _) => {
+            (Context::Condition, Some(outer)) => {
+                outer.target.add_condition(block.target);
                 self.statement_count -= block.statements.len();
                 // Only some requests meet the condition, so it matters only if it saves them from a later `return`.
                 let may_divert = [RoutingStep::Divert, RoutingStep::CatchStatus]

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::rc::Rc;
+use std::sync::Arc;
 
 use portolan_gotemplate::{Template, TemplateError, UnresolvedValue, UnresolvedValues, is_marker};
 use portolan_memory::NotEnoughMemory;
@@ -17,6 +18,7 @@ use portolan_traefik_rule::{
 use portolan_yaml::{NodeId, YamlDocument, YamlError, YamlTooComplexError};
 
 use super::lines::WordLines;
+use super::services::{NameServices, RouterService};
 use super::text::{is_static_configuration, variables_of_rules};
 use crate::environment::EnvVariables;
 use crate::site::{HTTP, HTTPS, link_order};
@@ -51,6 +53,8 @@ pub(crate) struct RoutedName {
     pub(crate) line: Option<u32>,
     pub(crate) wildcard_depth: WildcardDepth,
     pub(crate) route: Route,
+    /// The first server of its router's service, if that is in the same file.
+    pub(crate) backend: Option<Arc<str>>,
 }
 
 /// The properties of a router apart from its rule.
@@ -183,6 +187,7 @@ pub(crate) fn parse_for(
         gaps: &rendered.gaps,
         lines,
         seen: HashMap::new(),
+        services: NameServices::default(),
         rules: HashSet::new(),
         outcomes: HashMap::new(),
         misplaced_rules: HashMap::new(),
@@ -210,6 +215,7 @@ struct TraefikRouterCollector<'g> {
     lines: WordLines<'g>,
     /// The index in `parsed` of each name, and whether it is a wildcard for any number of labels.
     seen: HashMap<(Name, bool), usize>,
+    services: NameServices,
     rules: HashSet<String>,
     /// The outcome of each text of a rule, by its [`RuleKey`]. Thousands of aliases may share one.
     outcomes: HashMap<RuleKey, Rc<RuleOutcome<'g>>>,
@@ -231,14 +237,15 @@ enum RuleOutcome<'g> {
 
 impl<'g> TraefikRouterCollector<'g> {
     /// Collects the names or the errors of a router.
-    fn router(&mut self, router: &str, rule: &str, route: Route) {
+    fn router(&mut self, router: &str, rule: &str, route: Route, service: Option<&str>) {
         let key = (
             std::ptr::from_ref(rule),
             route.port.map(|port| port.number),
             route.action == SiteAction::Serves,
         );
         let known = self.outcomes.get(&key).cloned();
-        let outcome = known.unwrap_or_else(|| Rc::new(self.collect_names(router, rule, route)));
+        let outcome =
+            known.unwrap_or_else(|| Rc::new(self.collect_names(router, rule, route, service)));
         match &*outcome {
             RuleOutcome::Gap(gap) => self.skip(router, gap),
             RuleOutcome::Errors(errors) => {
@@ -253,7 +260,13 @@ impl<'g> TraefikRouterCollector<'g> {
     }
 
     /// Parses a rule, and adds its names.
-    fn collect_names(&mut self, router: &str, rule: &str, route: Route) -> RuleOutcome<'g> {
+    fn collect_names(
+        &mut self,
+        router: &str,
+        rule: &str,
+        route: Route,
+        service: Option<&str>,
+    ) -> RuleOutcome<'g> {
         self.rules.insert(rule.to_owned());
         let parsed = RouterRule::parse(rule);
         if let Some(gap) = self.gaps.first_in(rule)
@@ -261,6 +274,7 @@ impl<'g> TraefikRouterCollector<'g> {
         {
             return RuleOutcome::Gap(gap);
         }
+        let service = RouterService::new(service, rule, route);
         let rule = match parsed {
             Ok(rule) => rule,
             Err(error) => return RuleOutcome::Errors(vec![error.into()]),
@@ -272,7 +286,7 @@ impl<'g> TraefikRouterCollector<'g> {
                 self.parsed.found.get_or_insert_with(|| excerpt(router));
             }
             let is_deep = deep_wildcards.contains(&name);
-            self.add_name(name, is_deep, router, route);
+            self.add_name(name, is_deep, router, route, &service);
         }
         RuleOutcome::Errors(
             rule.bad_names
@@ -323,12 +337,20 @@ impl<'g> TraefikRouterCollector<'g> {
         self.parsed.bad_count += 1;
     }
 
-    fn add_name(&mut self, name: Name, is_deep: bool, router: &str, route: Route) {
+    fn add_name(
+        &mut self,
+        name: Name,
+        is_deep: bool,
+        router: &str,
+        route: Route,
+        service: &RouterService,
+    ) {
         let names = &mut self.parsed.names;
         let index = *self
             .seen
             .entry((name.clone(), is_deep))
             .or_insert(names.len());
+        self.services.offer(index, service);
         if let Some(known) = names.get_mut(index) {
             let order = |route: &Route| {
                 (
@@ -349,6 +371,7 @@ impl<'g> TraefikRouterCollector<'g> {
                 WildcardDepth::One
             },
             route,
+            backend: None,
         });
     }
 
@@ -401,7 +424,7 @@ fn read_yaml(
                     .value(router, "service")?
                     .and_then(|service| document.text(service));
                 let route = Route::new(protocol, has_yaml_tls(document, router), service);
-                reader.router(name, rule, route);
+                reader.router(name, rule, route, service);
             }
         }
     }
@@ -419,6 +442,9 @@ fn read_yaml(
             }
         }
     }
+    reader
+        .services
+        .read_yaml(document, &mut reader.parsed.names);
     Ok(())
 }
 
@@ -466,6 +492,7 @@ fn read_toml(text: &str, reader: &mut TraefikRouterCollector<'_>) -> Result<(), 
                     name,
                     rule,
                     Route::new(protocol, has_toml_tls(router), service),
+                    service,
                 );
             }
         }
@@ -481,10 +508,11 @@ fn read_toml(text: &str, reader: &mut TraefikRouterCollector<'_>) -> Result<(), 
             }
         }
     }
+    reader.services.read_toml(&root, &mut reader.parsed.names);
     Ok(())
 }
 
-fn toml_text<'t>(router: &'t toml::Value, key: &str) -> Option<&'t str> {
+pub(super) fn toml_text<'t>(router: &'t toml::Value, key: &str) -> Option<&'t str> {
     get_ignore_case(router.as_table()?, key)?.as_str()
 }
 
@@ -505,7 +533,7 @@ fn is_routers_key(key: &str) -> bool {
 }
 
 /// Looks up a key without regard to case, as Traefik does.
-fn get_ignore_case<'t>(table: &'t toml::Table, key: &str) -> Option<&'t toml::Value> {
+pub(super) fn get_ignore_case<'t>(table: &'t toml::Table, key: &str) -> Option<&'t toml::Value> {
     table
         .iter()
         .find(|(name, _)| name.eq_ignore_ascii_case(key))
