@@ -3,13 +3,15 @@
 use std::fmt;
 use std::sync::Arc;
 
-/// The place, the link and the state of an item.
+/// The place, the link, the backend and the state of an item.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ItemFacts {
     /// Where it is defined or runs.
     pub place: Option<ItemPlace>,
     /// The web page to which it leads.
     pub link: Option<ItemLink>,
+    /// The server to which it passes its requests, as `HOST` or `HOST:PORT`.
+    pub backend: Option<Arc<str>>,
     /// Whether it works.
     pub state: ItemState,
 }
@@ -66,6 +68,7 @@ impl ItemFacts {
     pub const NONE: &Self = &Self {
         place: None,
         link: None,
+        backend: None,
         state: ItemState::Running,
     };
 

@@ -21,6 +21,8 @@ pub struct SourceKind {
     pub edit_hint: &'static str,
     /// Whether the sources are containers or services, which have an ID and run on a host.
     pub is_workload: bool,
+    /// Whether each source is a row in the list of services.
+    pub is_service: bool,
     /// The queries that must get its names. Otherwise a problem is reported.
     pub reach: RequiredReach,
     /// The kind of group in which its sources are listed and counted.
@@ -102,6 +104,7 @@ impl SourceKind {
         noun: "line",
         edit_hint: "Edit that file",
         is_workload: false,
+        is_service: false,
         reach: RequiredReach::None,
         group: &SourceGroupKind::FILE,
         title: |source| format!("{} {}", source.kind.label, source.name),
@@ -119,6 +122,7 @@ impl SourceKind {
         label: "item",
         noun: "item",
         edit_hint: "Edit it at its source",
+        is_service: true,
         details: |item| SourceDetails {
             name: Some(item.name.to_string()),
             id: (!item.id.is_empty()).then(|| item.id.to_string()),

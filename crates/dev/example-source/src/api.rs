@@ -90,6 +90,7 @@ impl MachineApi {
                 .as_deref()
                 .and_then(PageUrl::new)
                 .map(ItemLink::Page),
+            backend: None,
             state: if machine.running {
                 ItemState::Running
             } else {

@@ -1,7 +1,7 @@
 //! The typed description of a source, which follows the last field of a message with records.
 //!
-//! An item has its kind, ID and name, its state, its place with the line, and its link. A fact that a receiver
-//! cannot read is left out, and so are the octets after the link.
+//! An item has its kind, ID and name, its state, its place with the line, its link, and its backend if it has
+//! one. A fact that a receiver cannot read is left out, and so are the octets after the backend.
 
 use portolan_table::{ItemFacts, ItemLink, ItemPlace, ItemState, OriginItem, PageUrl, SitePort};
 
@@ -17,6 +17,9 @@ const MAX_WORD: usize = 128;
 
 /// The maximum length of a name or a place, in octets. Either can be a path.
 const MAX_PATH: usize = 1_024;
+
+/// The maximum length of a backend, in octets.
+const MAX_BACKEND: usize = 300;
 
 /// The first octet of a link.
 mod link {
@@ -47,6 +50,9 @@ pub(super) fn encode(item: &OriginItem) -> Box<[u8]> {
 
     let link = item.facts.link.as_ref().map(encode_link);
     write_octets(&mut out, &link.unwrap_or_default());
+    if let Some(backend) = &item.facts.backend {
+        write_text(&mut out, end_of(backend, MAX_BACKEND));
+    }
     out.into()
 }
 
@@ -70,11 +76,20 @@ pub(super) fn decode(octets: &[u8]) -> Result<OriginItem, WireError> {
     });
 
     let link = decode_link(reader.read_octets()?);
+    let backend = read_printable(&mut reader, MAX_BACKEND)
+        .ok()
+        .filter(|backend| !backend.is_empty())
+        .map(Into::into);
     Ok(OriginItem {
         kind,
         id,
         name,
-        facts: ItemFacts { place, link, state },
+        facts: ItemFacts {
+            place,
+            link,
+            backend,
+            state,
+        },
     })
 }
 
@@ -152,10 +167,11 @@ mod tests {
             facts: ItemFacts {
                 place: Some(place),
                 link: Some(ItemLink::Page(PageUrl::new(&url).unwrap())),
+                backend: Some(long.as_str().into()),
                 state: ItemState::Stopped,
             },
         };
-        assert!(encode(&item).len() + 1_000 < MAX_ITEM);
+        assert!(encode(&item).len() + 700 < MAX_ITEM);
     }
 
     #[test]
@@ -177,7 +193,7 @@ mod tests {
     fn the_state_and_the_fields_of_a_later_release_are_skipped() {
         let mut expected = site();
         expected.facts.state = ItemState::Running;
-        let octets = b"\x04site\0\x01w\x63\x02/f\x0c\x03\x02\x01\xbb\x03new";
+        let octets = b"\x04site\0\x01w\x63\x02/f\x0c\x03\x02\x01\xbb\0\x03new";
         assert_eq!(decode(octets), Ok(expected));
     }
 
@@ -209,6 +225,7 @@ mod tests {
             facts: ItemFacts {
                 place: Some(place),
                 link: Some(ItemLink::Site(port)),
+                backend: None,
                 state: ItemState::Unhealthy,
             },
         }

@@ -338,8 +338,19 @@ fn item() -> impl Strategy<Value = OriginItem> {
         ItemState::Restarting,
         ItemState::Stopped,
     ]);
-    let facts = (prop::option::of(place), prop::option::of(link), state)
-        .prop_map(|(place, link, state)| ItemFacts { place, link, state });
+    let backend = prop::option::of("[a-z]{1,20}:80".prop_map(Arc::from));
+    let facts = (
+        prop::option::of(place),
+        prop::option::of(link),
+        backend,
+        state,
+    )
+        .prop_map(|(place, link, backend, state)| ItemFacts {
+            place,
+            link,
+            backend,
+            state,
+        });
     (TEXT, TEXT, TEXT, facts).prop_map(|(kind, id, name, facts)| OriginItem {
         kind: kind.into(),
         id: id.into(),

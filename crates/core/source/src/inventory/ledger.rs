@@ -403,7 +403,8 @@ impl ItemLedger {
             Some(ItemLink::Page(url)) => url.as_str().len(),
             _ => 0,
         };
-        of_names.max(self.name_bytes) + source.id.len() + source.name.len() + of_link
+        let of_backend = source.facts().backend.as_deref().map_or(0, str::len);
+        of_names.max(self.name_bytes) + source.id.len() + source.name.len() + of_link + of_backend
     }
 
     fn estimate_name(&self, rows: &[RecordRow]) -> usize {

@@ -51,6 +51,8 @@ struct StoredItem {
     probable: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     page: Option<Box<str>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    backend: Option<Box<str>>,
     /// Its state, unless it runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     state: Option<StoredState>,
@@ -183,6 +185,7 @@ impl StoredItem {
             port: facts.site_port().map(|port| (port.number, port.is_https)),
             probable: matches!(facts.link, Some(ItemLink::ProbableSite(_))),
             page,
+            backend: facts.backend.as_deref().map(Box::from),
             state,
             standby,
             rows,
@@ -217,8 +220,13 @@ impl StoredItem {
             let name = text(index)?;
             Some(ItemPlace { name, line })
         });
-        let mut source = LocalSource::new(kind, text(self.group)?, self.name.into())
-            .with_facts(ItemFacts { place, link, state });
+        let mut source =
+            LocalSource::new(kind, text(self.group)?, self.name.into()).with_facts(ItemFacts {
+                place,
+                link,
+                backend: self.backend.map(Arc::from),
+                state,
+            });
         if !self.id.is_empty() {
             source.id = self.id.into();
         }

@@ -117,6 +117,7 @@ fn varied_items() -> Vec<Item> {
             number: 443,
             is_https: true,
         })),
+        backend: None,
         state: ItemState::Running,
     });
 
@@ -124,6 +125,7 @@ fn varied_items() -> Vec<Item> {
     machine.source = machine.source.with_id("104".into()).with_facts(ItemFacts {
         place: None,
         link: PageUrl::new("https://192.0.2.9/104").map(ItemLink::Page),
+        backend: None,
         state: ItemState::Stopped,
     });
     let target = machine.rows[0].owner.clone();

@@ -319,6 +319,7 @@ fn described_sources() -> [SourceRecords; 3] {
         facts: ItemFacts {
             place: place("/f", Some(12)),
             link: Some(ItemLink::Site(port)),
+            backend: None,
             state: ItemState::Running,
         },
     };
@@ -329,6 +330,7 @@ fn described_sources() -> [SourceRecords; 3] {
         facts: ItemFacts {
             place: place("n", None),
             link: PageUrl::new("http://n").map(ItemLink::Page),
+            backend: None,
             state: ItemState::Stopped,
         },
     };
