@@ -21,6 +21,7 @@ pub(crate) static NGINX_SITE: SourceKind = SourceKind {
     word: "nginx-site",
     label: "nginx site",
     noun: "site",
+    is_service: true,
     edit_hint: "Edit the site in the proxy",
     group: &PROXY_PATH,
     title,

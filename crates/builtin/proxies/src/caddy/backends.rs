@@ -25,6 +25,8 @@ pub(super) struct Backends {
 struct Choice {
     share: Share,
     backend: Option<Arc<str>>,
+    /// Whether a handler takes all these requests, so that none reaches the general backend.
+    has_handler: bool,
 }
 
 /// The share of a name's requests that a directive gets.
@@ -96,7 +98,11 @@ impl Backends {
             let (_, parent) = host.split_once('.')?;
             self.by_host.get(&format!("*.{parent}"))
         });
-        picked.unwrap_or(&self.general).backend.clone()
+        picked
+            .filter(|choice| choice.has_handler || choice.share >= self.general.share)
+            .unwrap_or(&self.general)
+            .backend
+            .clone()
     }
 
     /// Estimates the memory on the heap.
@@ -113,8 +119,10 @@ impl Backends {
 
 impl Choice {
     fn offer(&mut self, other: Self) {
+        self.has_handler |= other.has_handler;
         if other.share > self.share {
-            *self = other;
+            self.share = other.share;
+            self.backend = other.backend;
         }
     }
 }
@@ -182,15 +190,19 @@ impl<'l> BackendWalk<'l> {
             return;
         }
         let block = line.block.as_deref().unwrap_or_default();
-        if name == "reverse_proxy" {
+        if matches!(name, "reverse_proxy" | "php_fastcgi") {
             let choice = Choice {
                 share: selection.share,
                 backend: self.first_upstream(arguments, block),
+                has_handler: false,
             };
             self.offer(selection.group, choice);
-        } else if selection.share == Share::All {
-            // Hosts that have a handler of their own do not reach the general backend.
-            self.offer(selection.group, Choice::default());
+        } else if own.share == Share::All && outer.share != Share::SomePaths {
+            let choice = Choice {
+                has_handler: true,
+                ..Choice::default()
+            };
+            self.offer(selection.group, choice);
         }
         // Another argument is a variable that stands for a matcher, or the name of an invoked route.
         if kind.has_directives() && arguments.is_empty() {

@@ -55,9 +55,10 @@ impl<'a> BlockTarget<'a> {
         }
     }
 
-    /// Keeps a location that passes requests on, if it is `location /` or the first.
+    /// Keeps `location /`, or else the first location that passes requests on.
     pub(super) fn add_location(&mut self, kind: LocationKind, location: Self) {
-        if location.url.is_none() || location.is_internal || kind == LocationKind::Auxiliary {
+        let is_relevant = location.url.is_some() || kind == LocationKind::Fallback;
+        if !is_relevant || location.is_internal || kind == LocationKind::Auxiliary {
             return;
         }
         if kind == LocationKind::Fallback || self.location.is_none() {
@@ -69,7 +70,9 @@ impl<'a> BlockTarget<'a> {
     pub(super) fn backend(&self) -> Option<Arc<str>> {
         let is_managed = self.value(b"server").is_some() && self.value(b"port").is_some();
         let url = match &self.location {
-            Some((kind, location)) if *kind == LocationKind::Fallback || !is_managed => {
+            Some((kind, location))
+                if location.url.is_some() && (*kind == LocationKind::Fallback || !is_managed) =>
+            {
                 expand(location.url?, &[&**location, self])
             }
             _ => expand(PROXY_MANAGER_URL, &[self]),
@@ -107,7 +110,10 @@ impl<'a> Upstreams<'a> {
     }
 
     pub(super) fn add_directive(&mut self, words: &[Word<'a>]) {
-        if let [(b"server", _), (address, _), ..] = words
+        if let [(b"server", _), (address, _), options @ ..] = words
+            && !options
+                .iter()
+                .any(|(word, _)| matches!(*word, b"down" | b"backup"))
             && let Some(name) = self.open.take()
         {
             self.addresses.insert(name, *address);

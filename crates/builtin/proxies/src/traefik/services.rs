@@ -20,8 +20,16 @@ pub(super) struct NameServices(Vec<RouterService>);
 pub(super) struct RouterService {
     /// It is `None` if the service cannot be one for HTTP in the same file.
     name: Option<Rc<str>>,
-    /// A value that is least for the router that stands for the whole site.
-    order: (bool, bool, u8),
+    order: RouterOrder,
+}
+
+/// A value that is least for the router that stands for the whole site.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct RouterOrder {
+    is_idle: bool,
+    needs_path: bool,
+    has_condition: bool,
+    link: u8,
 }
 
 impl RouterService {
@@ -32,12 +40,13 @@ impl RouterService {
             }
             _ => None,
         };
-        let is_idle = route.action != SiteAction::Serves;
-        let needs_path = rule.matches("Path").count() > rule.matches("!Path").count();
-        Self {
-            name,
-            order: (is_idle, needs_path, link_order(route.port)),
-        }
+        let order = RouterOrder {
+            is_idle: route.action != SiteAction::Serves,
+            needs_path: rule.matches("Path").count() > rule.matches("!Path").count(),
+            has_condition: rule.matches("&&").count() > rule.matches("&& !").count(),
+            link: link_order(route.port),
+        };
+        Self { name, order }
     }
 }
 

@@ -7,6 +7,7 @@ pub(crate) static TRAEFIK_FILE: SourceKind = SourceKind {
     word: "traefik",
     label: "Traefik file",
     noun: "router",
+    is_service: true,
     edit_hint: "Edit Traefik's file",
     group: &SourceGroupKind {
         word: "traefik",
