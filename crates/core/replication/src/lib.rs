@@ -29,8 +29,8 @@ pub use rules::{HOLD_LIMIT, ReplicationRules};
 pub use state::{
     ActiveRecord, HOST_PROBE_INTERVAL, HostResponse, LocalRecordChange, MAX_GOSSIP, MAX_MEMBERS,
     MemberReplicationStatus, OutgoingMessage, OwnDesiredRecords, RecordRejectionCounts,
-    RecordWithdrawalReason, RemoteRecordChange, ReplicationActions, ReplicationNotice,
-    ReplicationState,
+    RecordSetCopy, RecordWithdrawalReason, RemoteRecordChange, ReplicationActions,
+    ReplicationNotice, ReplicationState,
 };
 pub use validate::RecordRejection;
 pub use wire::{DERIVED_KEY_BIT, ZoneVersion, is_derived, shared_key_bits, shared_layer_of};

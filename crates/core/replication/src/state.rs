@@ -60,6 +60,7 @@ use crate::member::{MemberId, MemberState};
 use crate::rules::ReplicationRules;
 use crate::wire::{ClusterMessage, DEFAULT_HOLD_MS, LeaveNotice, MAX_ORIGIN, SourceRecords};
 
+mod copy;
 mod desired_sets;
 mod faults;
 mod handover;
@@ -82,6 +83,7 @@ mod tombstones;
 mod unshared;
 mod votes;
 
+pub use copy::RecordSetCopy;
 pub use desired_sets::OwnDesiredRecords;
 pub use hold::{HOST_PROBE_INTERVAL, HostResponse};
 pub use model::{
@@ -316,6 +318,7 @@ impl ReplicationState {
             records: self.own.records(),
             served: true,
             is_held: false,
+            held_for: Duration::ZERO,
             is_ignored: false,
             complete: self.own.is_complete(),
             in_sync: true,
@@ -339,6 +342,7 @@ impl ReplicationState {
             records: member.set.records(),
             served: member.served,
             is_held: member.is_held,
+            held_for: member.held_for(&self.rules, now),
             is_ignored: serve::is_ignored(member, &self.rules),
             complete: member.set.is_complete(),
             in_sync: member.is_in_sync(now),

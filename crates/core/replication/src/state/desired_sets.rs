@@ -23,6 +23,9 @@ use crate::member::MemberId;
 use crate::validate;
 use crate::wire::{ClusterMessage, DesiredRecordsMessage, DesiredRecordsRequest, MAX_VERSION};
 
+/// The time for which any hold keeps publishers from deleting names.
+const RECENT_HOLD: Duration = Duration::from_hours(1);
+
 /// The records that each cluster member wants published to external DNS servers (its desired set),
 /// and the state of their exchange.
 #[derive(Debug)]
@@ -183,13 +186,7 @@ impl ReplicationState {
     ) -> ReplicationActions {
         let mut actions = self.begin(now);
         self.expire_sets_of_absent_members(now);
-        // A publisher that starts during a hold does not know what that member wanted.
-        let missing = missing.or_else(|| {
-            self.members
-                .iter()
-                .find(|(_, member)| member.should_hold(now))
-                .map(|(id, _)| id.clone())
-        });
+        let missing = missing.or_else(|| self.held_member_to_wait_for(!offers.is_empty(), now));
         self.desired_sets
             .retain_members(&self.me, |id| self.members.contains_key(id));
 
@@ -284,6 +281,17 @@ impl ReplicationState {
         }
     }
 
+    /// Returns a held member that keeps publishers from deleting names. One that has started during the hold
+    /// does not know what that member wanted, and so waits for as long as it lasts.
+    fn held_member_to_wait_for(&self, is_publisher: bool, now: Instant) -> Option<MemberId> {
+        let (id, _) = self.members.iter().find(|(id, member)| {
+            let is_recent = member.held_for(&self.rules, now) < RECENT_HOLD;
+            let is_unknown = is_publisher && !self.desired_sets.received.contains_key(*id);
+            member.should_hold(now) && (is_recent || is_unknown)
+        })?;
+        Some(id.clone())
+    }
+
     /// Returns why names that a member wants published may be unknown here, if they may.
     fn incomplete_reason(&self, now: Instant) -> Option<String> {
         let missing = self
@@ -291,7 +299,9 @@ impl ReplicationState {
             .find_map(|desired_set| desired_set.missing.as_ref());
         if let Some(id) = missing {
             let name = id.name();
-            return Some(format!("the member {name} is missing (for up to an hour)"));
+            return Some(format!(
+                "the member {name} is missing (for an hour, or while its names are held)"
+            ));
         }
 
         let received = &self.desired_sets.received;

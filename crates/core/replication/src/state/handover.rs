@@ -11,7 +11,7 @@ use super::member::{MemberPresence, RemoteMember};
 use super::set::RecordSetUpdateOutcome;
 use super::{MAX_MEMBERS, OutgoingMessage, ReplicationActions, ReplicationState, serve};
 use crate::member::MemberId;
-use crate::rules::{HOLD_LIMIT, ReplicationRules};
+use crate::rules::ReplicationRules;
 use crate::wire::{HeldRecordSet, RecordSetSnapshot};
 
 /// A member that was online for this long before another's last heartbeat has that member's records.
@@ -116,10 +116,6 @@ impl ReplicationState {
         has_room && !self.has_successor(id, held.address, now)
     }
 
-    fn hold_of(&mut self, id: &MemberId) -> Option<&mut RecordHold> {
-        self.members.get_mut(id)?.hold.as_mut()
-    }
-
     /// Returns the members that may lack the held records of `id` and have not been sent them, and
     /// notes that they have.
     fn take_recipients(&mut self, id: &MemberId) -> Vec<MemberId> {
@@ -160,8 +156,8 @@ fn member_from_held_set(
         return None;
     }
 
-    let mut hold = RecordHold::new(now);
-    hold.until = now + Duration::from_millis(held.remaining_ms).min(HOLD_LIMIT);
+    let remaining = Duration::from_millis(held.remaining_ms).min(rules.hold_limit);
+    let mut hold = RecordHold::new(remaining, now);
     hold.note_ended();
     member.hold = Some(hold);
     member.presence = if held.has_left {

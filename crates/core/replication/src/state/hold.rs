@@ -5,7 +5,7 @@
 //! does not respond. The port is probed for as long as the records are held.
 //!
 //! A hold ends when the member returns, when a new process on its host has sent all its records,
-//! when the host stops responding, or after [`HOLD_LIMIT`].
+//! when the host stops responding, or after [`HOLD_LIMIT`](crate::HOLD_LIMIT).
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -16,7 +16,7 @@ use super::{
     RecordWithdrawalReason, ReplicationActions, ReplicationNotice, ReplicationState, serve,
 };
 use crate::member::MemberId;
-use crate::rules::HOLD_LIMIT;
+use crate::rules::ReplicationRules;
 
 /// The interval between two probes of a host, and the time that each waits for a response.
 pub const HOST_PROBE_INTERVAL: Duration = Duration::from_millis(700);
@@ -67,6 +67,17 @@ impl ReplicationState {
         let mut actions = self.begin(now);
         self.on_host_response(id, response, now, &mut actions);
         actions
+    }
+
+    /// Ends the hold of a member's records no later than `until`.
+    pub fn shorten_hold(&mut self, id: &MemberId, until: Instant) {
+        if let Some(hold) = self.hold_of(id) {
+            hold.until = hold.until.min(until);
+        }
+    }
+
+    pub(super) fn hold_of(&mut self, id: &MemberId) -> Option<&mut RecordHold> {
+        self.members.get_mut(id)?.hold.as_mut()
     }
 
     /// Requests the probes that are due.
@@ -170,10 +181,10 @@ impl ReplicationState {
 }
 
 impl RecordHold {
-    /// Starts a hold that lasts for up to [`HOLD_LIMIT`].
-    pub(super) fn new(now: Instant) -> Self {
+    /// Starts a hold that lasts for up to `limit`.
+    pub(super) fn new(limit: Duration, now: Instant) -> Self {
         Self {
-            until: now + HOLD_LIMIT,
+            until: now + limit,
             recipients: BTreeSet::new(),
             probe_at: now,
             misses: 0,
@@ -220,6 +231,15 @@ impl RecordHold {
 }
 
 impl RemoteMember {
+    /// Returns how much of the limit its hold has used up, which includes the time before a handover.
+    pub(super) fn held_for(&self, rules: &ReplicationRules, now: Instant) -> Duration {
+        self.hold.as_ref().map_or(Duration::ZERO, |hold| {
+            rules
+                .hold_limit
+                .saturating_sub(hold.until.saturating_duration_since(now))
+        })
+    }
+
     /// Returns whether there is anything to hold. A complete set without records counts, because
     /// the member may have names that are only published.
     pub(super) fn has_records_to_hold(&self) -> bool {

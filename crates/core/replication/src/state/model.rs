@@ -193,6 +193,8 @@ pub struct MemberReplicationStatus {
     pub served: bool,
     /// Whether the member's server is down, and its last records are held.
     pub is_held: bool,
+    /// The time since their hold began, on this member or on one that has handed them over.
+    pub held_for: Duration,
     /// Whether the member has records and all of them are rejected.
     pub is_ignored: bool,
     /// Whether the member has finished the initial sync of its own record sources.

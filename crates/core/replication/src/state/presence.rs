@@ -11,6 +11,7 @@ use super::{
     ReplicationState, serve,
 };
 use crate::member::MemberId;
+use crate::rules::ReplicationRules;
 use crate::wire::{ClusterMessage, DEFAULT_HOLD_MS, LeaveNotice, RestartNotice};
 
 /// A member that is missing from the gossip layer's member list for this long is treated as failed.
@@ -196,7 +197,7 @@ impl ReplicationState {
             return;
         };
 
-        member.mark_failed(self.rules.dead_hold, now);
+        member.mark_failed(&self.rules, now);
         if member.set.is_known() {
             self.past.departed.insert(id, now);
         }
@@ -242,7 +243,7 @@ impl ReplicationState {
         }
 
         let until = now + Duration::from_millis(bye.hold_ms).min(MAX_HOLD);
-        member.mark_leaving(until, asks_for_hold, now);
+        member.mark_leaving(until, asks_for_hold, &self.rules, now);
         self.end_replaced_holds(actions);
         self.reconcile_all(now, actions);
     }
@@ -430,20 +431,20 @@ impl RemoteMember {
 
     /// Marks the member as failed. Its records stay for `dead_hold`, or are held if none is
     /// configured, and in any case stay until a live member could have refuted the report.
-    fn mark_failed(&mut self, dead_hold: Option<Duration>, now: Instant) {
+    fn mark_failed(&mut self, rules: &ReplicationRules, now: Instant) {
         let serve_for = if self.served {
             let may_be_alive_until = self.heartbeat.last_seen + FALSE_FAILURE_WINDOW;
             let time_to_refute = may_be_alive_until
                 .saturating_duration_since(now)
                 .min(REFUTATION_TIME);
-            dead_hold.unwrap_or_default().max(time_to_refute)
+            rules.dead_hold.unwrap_or_default().max(time_to_refute)
         } else {
             Duration::ZERO
         };
         let until = now.checked_add(serve_for).unwrap_or(now);
         self.presence = MemberPresence::Failed { since: now, until };
-        if dead_hold.is_none() && self.has_records_to_hold() {
-            self.hold = Some(RecordHold::new(now));
+        if rules.dead_hold.is_none() && self.has_records_to_hold() {
+            self.hold = Some(RecordHold::new(rules.hold_limit, now));
         }
 
         self.missing_since = None;
@@ -453,9 +454,17 @@ impl RemoteMember {
 
     /// Marks the member as leaving. Its records are served no longer than `until`, and are then held
     /// if it asks for that.
-    fn mark_leaving(&mut self, until: Instant, asks_for_hold: bool, now: Instant) {
+    fn mark_leaving(
+        &mut self,
+        until: Instant,
+        asks_for_hold: bool,
+        rules: &ReplicationRules,
+        now: Instant,
+    ) {
         if asks_for_hold && self.has_records_to_hold() {
-            let hold = self.hold.get_or_insert_with(|| RecordHold::new(now));
+            let hold = self
+                .hold
+                .get_or_insert_with(|| RecordHold::new(rules.hold_limit, now));
             hold.note_ended();
         }
         let is_hold_cancelled = !asks_for_hold && self.hold.is_some();

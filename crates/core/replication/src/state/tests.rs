@@ -33,9 +33,12 @@ struct ReplicationFixture {
 }
 
 impl ReplicationFixture {
-    /// Creates the member `me`, alone and with default rules.
+    /// Creates the member `me`, alone and with default rules, apart from a hold that is short enough to simulate.
     fn new() -> Self {
-        Self::with(ReplicationRules::default())
+        Self::with(ReplicationRules {
+            hold_limit: Duration::from_millis(hold::LIMIT_MS),
+            ..ReplicationRules::default()
+        })
     }
 
     /// Creates the member `me` with `cluster_dead_hold 0s`, so that it holds no failed member.

@@ -92,6 +92,19 @@ fn a_held_member_still_wants_its_names_and_keeps_other_publishers_from_deleting(
 }
 
 #[test]
+fn after_an_hour_a_held_member_keeps_only_its_own_names_published() {
+    let mut fixture = ReplicationFixture::with(ReplicationRules::default());
+    fixture.hosts = HostResponse::Refused;
+    let a = fixture.with_a();
+    others(&mut fixture);
+    fixture.receive(&desired_set(&a, 1, true));
+    fixture.receive(&bye(&a, DEFAULT_HOLD_MS));
+    fixture.advance(3_600_000);
+    let others = others(&mut fixture);
+    assert_eq!((others.held.len(), others.incomplete_reason), (1, None));
+}
+
+#[test]
 fn returning_member_must_send_its_names_again() {
     let mut fixture = ReplicationFixture::new();
     let a = fixture.with_a();

@@ -1,7 +1,6 @@
 //! Tests of holding the records of a member whose server is down.
 
 use super::*;
-use crate::rules::HOLD_LIMIT;
 
 /// The ways in which a server ends.
 #[derive(Clone, Copy, Debug)]
@@ -12,7 +11,7 @@ pub(super) enum Ending {
 
 pub(super) const ENDINGS: [Ending; 2] = [Ending::Stop, Ending::Crash];
 
-pub(super) const LIMIT_MS: u64 = HOLD_LIMIT.as_secs() * 1_000;
+pub(super) const LIMIT_MS: u64 = 300_000;
 
 #[test]
 fn records_are_held_with_a_short_ttl_until_the_limit() {
@@ -35,6 +34,41 @@ fn records_are_held_with_a_short_ttl_until_the_limit() {
         assert!(fixture.advance(2_000).probes.is_empty());
         assert_eq!(fixture.replication.member_statuses(fixture.now).len(), 1);
     }
+}
+
+#[test]
+fn by_default_a_hold_outlasts_an_hour_unless_it_is_shortened() {
+    let mut fixture = ReplicationFixture::with(ReplicationRules::default());
+    fixture.hosts = HostResponse::Refused;
+    let a = fixture.with_a();
+    fixture.receive(&bye(&a, DEFAULT_HOLD_MS));
+    fixture.advance(3_600_000);
+    assert_eq!(fixture.held(), ["a/7"]);
+    let status = &fixture.replication.member_statuses(fixture.now)[1];
+    assert_eq!(status.held_for, Duration::from_hours(1));
+
+    let end = fixture.now + Duration::from_secs(10);
+    fixture.replication.shorten_hold(&a, end);
+    fixture.advance(9_999);
+    assert_eq!(fixture.held(), ["a/7"]);
+    fixture.advance(1);
+    assert!(fixture.served().is_empty());
+}
+
+#[test]
+fn a_copy_has_the_first_rows_and_counts_all_names() {
+    let mut fixture = ReplicationFixture::new();
+    let a = id("a", 1);
+    fixture.joined(&a, 2);
+    fixture.receive(&snapshot(&a, 1, 1, &[7, 8, 9]));
+    let copy = fixture.replication.copy_records(&a, 2).unwrap();
+    assert_eq!(copy.name_count, 3);
+    let rows: Vec<_> = copy
+        .sources()
+        .into_iter()
+        .map(|source| source.rows)
+        .collect();
+    assert_eq!(rows, [source(7).rows, source(8).rows]);
 }
 
 #[test]
