@@ -2,6 +2,7 @@
 
 mod clients;
 mod groups;
+mod hosts;
 mod lists;
 mod offline;
 mod records;

@@ -134,6 +134,8 @@ impl Household {
                 Ok(Setting::Records(records)) => {
                     household.records.push(Stored::read(records, &stored));
                 }
+                // It cannot conflict with another setting, and `host::often_off_hosts` reads it.
+                Ok(Setting::OftenOff(_)) => {}
                 Err(_) if stored.key.starts_with(LOST_PREFIX) => {
                     household.conflicts.push(Conflict::recorded(&stored));
                 }

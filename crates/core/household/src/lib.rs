@@ -9,7 +9,7 @@
 //!
 //! | Module | Contents |
 //! |---|---|
-//! | `rule`, `pause`, `list`, `client`, `group`, `exception`, `record` | One type for each kind of setting, with its encoding and its limits |
+//! | `rule`, `pause`, `list`, `client`, `group`, `exception`, `record`, `host` | One type for each kind of setting, with its encoding and its limits |
 //! | `audience`, `expression`, `location`, `schedule`, `service`, `time_zone` | The parts of those types |
 //! | `catalog` | The lists that can be added by name |
 //! | `setting` | The kinds of keys, and a setting of any kind |
@@ -33,6 +33,7 @@ mod error;
 pub mod exception;
 pub mod expression;
 pub mod group;
+pub mod host;
 mod household;
 pub mod list;
 mod location;

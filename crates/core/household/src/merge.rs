@@ -267,6 +267,7 @@ fn subject(setting: &Setting) -> String {
         Setting::Client(client) => format!("the client {}", client.name),
         Setting::Group(group) => Audience::Group(group.name).to_string(),
         Setting::GroupOverride(state) => format!("the state of the group {}", state.group),
+        Setting::OftenOff(host) => format!("the mark of the host {}", host.name),
         Setting::Records(records) => {
             let rtype = CustomRrset::type_word(records.rtype);
             format!("the {rtype} records of {}", dotted(&records.name))
@@ -283,6 +284,7 @@ fn content(setting: &Setting) -> String {
         | Setting::Mark { .. }
         | Setting::Exception(_)
         | Setting::Pause(_)
+        | Setting::OftenOff(_)
         | Setting::GroupOverride(_) => setting.encode(),
         Setting::List(list) if list.is_disabled => "disabled".to_owned(),
         Setting::List(list) if list.is_always() => {

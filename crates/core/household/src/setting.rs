@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use crate::client::Client;
 use crate::exception::OfflineException;
 use crate::group::{Group, GroupOverride};
+use crate::host::OftenOffHost;
 use crate::list::List;
 use crate::pause::Pause;
 use crate::record::CustomRrset;
@@ -50,6 +51,8 @@ pub enum Setting {
     Exception(OfflineException),
     /// The custom records of a name and type.
     Records(CustomRrset),
+    /// A host whose absence is no fault.
+    OftenOff(OftenOffHost),
 }
 
 /// The settings whose keys have the same start.
@@ -72,6 +75,7 @@ pub enum SettingKind {
     ClientOffline,
     ExtraTime,
     Records,
+    Host,
 }
 
 /// A setting with the facts that the store keeps about it.
@@ -147,6 +151,7 @@ impl Setting {
                 Self::Exception(OfflineException::parse(kind, name, value, stored.expires)?)
             }
             SettingKind::Records => Self::Records(CustomRrset::parse(name, value)?),
+            SettingKind::Host => Self::OftenOff(OftenOffHost::parse(name, value)?),
         })
     }
 
@@ -163,6 +168,7 @@ impl Setting {
             Self::Group(group) => SettingKind::Group.key(group.name),
             Self::GroupOverride(state) => SettingKind::GroupOverride.key(state.group),
             Self::Records(records) => records.key(),
+            Self::OftenOff(host) => SettingKind::Host.key(&host.name),
         }
     }
 
@@ -179,12 +185,13 @@ impl Setting {
             Self::Group(group) => group.encode(),
             Self::GroupOverride(state) => state.encode().to_owned(),
             Self::Records(records) => records.encode(),
+            Self::OftenOff(_) => OftenOffHost::VALUE.to_owned(),
         }
     }
 }
 
 impl SettingKind {
-    const ALL: [Self; 16] = [
+    const ALL: [Self; 17] = [
         Self::Rule,
         Self::ExactRule,
         Self::RegexRule,
@@ -201,6 +208,7 @@ impl SettingKind {
         Self::ClientOffline,
         Self::ExtraTime,
         Self::Records,
+        Self::Host,
     ];
 
     /// Returns the kind of a key and the rest of it, or `None` if it is no setting of a household.
@@ -229,6 +237,7 @@ impl SettingKind {
             Self::ClientOffline => "client-offline/",
             Self::ExtraTime => "extra-time/",
             Self::Records => "record/",
+            Self::Host => "host/",
         }
     }
 
@@ -251,6 +260,7 @@ impl SettingKind {
             Self::ClientOffline => "Offline clients",
             Self::ExtraTime => "Extra time",
             Self::Records => "Custom records",
+            Self::Host => "Hosts that are often off",
         }
     }
 
@@ -339,7 +349,8 @@ pub fn stays_in_doubt(stored: &ActiveSetting<'_>) -> bool {
             | Setting::Mark { .. }
             | Setting::Client(_)
             | Setting::Group(_)
-            | Setting::Records(_),
+            | Setting::Records(_)
+            | Setting::OftenOff(_),
         ) => true,
     }
 }

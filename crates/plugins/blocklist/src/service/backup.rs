@@ -18,7 +18,7 @@ impl BackupPart for BlocklistService {
         if !self.is_configured()
             && backup
                 .setting_kinds()
-                .any(|kind| kind != SettingKind::Records)
+                .any(|kind| !matches!(kind, SettingKind::Records | SettingKind::Host))
         {
             let note = "Lists, rules, clients and groups have no effect until you add blocklist to the Corefile.";
             report.notes.push(note.to_owned());
