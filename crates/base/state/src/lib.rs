@@ -48,7 +48,8 @@ pub use self::recovery_file::{RECOVERY_DIRECTORY, RecoveryFile};
 pub use self::replacement::{FileReplacement, write_private_file};
 pub use self::requests::{
     MAX_REPLY_BYTES, MAX_REQUEST_BYTES, MEMBER_REPLY_TIMEOUT, MemberFailure, MemberFailureReason,
-    MemberIdentity, MemberReplies, MemberReply, MemberRequest, MemberRequests, MemberTransport,
+    MemberIdentity, MemberReplies, MemberReply, MemberRequest, MemberRequests, MemberRole,
+    MemberTransport,
 };
 pub use self::settings::{SettingChange, SharedSettings};
 pub use self::snapshot::{ActiveSetting, MAX_SETTINGS, SettingsChecksums, SettingsSnapshot};

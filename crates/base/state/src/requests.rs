@@ -29,6 +29,21 @@ struct MemberRequestsInner {
     handlers: BTreeMap<&'static str, Arc<MemberRequestHandler>>,
     /// The clusters of which this process is a member.
     transports: Vec<Weak<dyn MemberTransport>>,
+    /// The last known role of each host, by its name.
+    roles: BTreeMap<String, MemberRole>,
+}
+
+/// The maximum number of hosts whose roles are kept.
+const MAX_ROLES: usize = 1_024;
+
+/// What a member is for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum MemberRole {
+    /// It forwards all names, so devices can use it as their DNS server.
+    DnsHost,
+    /// It only supplies names.
+    Supplier,
 }
 
 type MemberRequestHandler = dyn Fn(MemberRequest) -> PendingMemberReply + Send + Sync;
@@ -179,6 +194,33 @@ impl MemberRequests {
         all.replies.sort_by(|a, b| a.member.cmp(&b.member));
         all.failures.sort_by(|a, b| a.member.cmp(&b.member));
         all
+    }
+
+    /// Removes the failures of the members that only supply names, for a request about the queries of devices.
+    pub fn excuse_suppliers(&self, mut outcome: MemberReplies) -> MemberReplies {
+        outcome
+            .failures
+            .retain(|failure| !self.is_supplier(&failure.member.name));
+        outcome
+    }
+
+    /// Returns whether the host called `name` is known only to supply names.
+    pub fn is_supplier(&self, name: &str) -> bool {
+        self.role(name) == Some(MemberRole::Supplier)
+    }
+
+    /// Returns the last known role of the host called `name`.
+    pub fn role(&self, name: &str) -> Option<MemberRole> {
+        self.0.lock().roles.get(name).copied()
+    }
+
+    /// Records the role of the host called `name`.
+    pub fn set_role(&self, name: &str, role: MemberRole) {
+        let roles = &mut self.0.lock().roles;
+        roles.insert(name.to_owned(), role);
+        if roles.len() > MAX_ROLES {
+            roles.pop_first();
+        }
     }
 
     /// Returns the identity of this process, or `None` if it is not a member of a cluster.

@@ -7,6 +7,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use portolan_clients::{ClientId, ClientPattern};
+use portolan_state::MemberFailureReason;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -59,7 +60,12 @@ impl QueryHistoryService {
 
         let body = serde_json::to_vec(&request)?;
         let members = &self.0.handles.members;
-        let others = members.send(CLEAR_TOPIC, &body, CLEAR_TIMEOUT).await;
+        let mut others = members.send(CLEAR_TOPIC, &body, CLEAR_TIMEOUT).await;
+        // A supplier that does not reply may have a log all the same.
+        others.failures.retain(|failure| {
+            failure.reason != MemberFailureReason::NoHandler
+                || !members.is_supplier(&failure.member.name)
+        });
         let counts = others
             .replies
             .iter()

@@ -104,7 +104,7 @@ impl QueryHistoryService {
             name: members.local_member().map(|member| member.name),
             result: local.ok_or(HistorySearchError::Disabled)?,
         }];
-        let mut missing_members = add_replies(others, &mut pages);
+        let mut missing_members = add_replies(members.excuse_suppliers(others), &mut pages);
         missing_members.retain(|missing| !earlier.missing_names.contains(&missing.member));
         Ok(HistorySearchResult {
             missing_members,

@@ -40,6 +40,7 @@ impl QueryHistoryService {
                 .members
                 .send(TOPIC, body.as_bytes(), MEMBER_REPLY_TIMEOUT),
         );
+        let others = self.0.handles.members.excuse_suppliers(others);
         *self.0.last_participation.lock() = Participation::of(&others);
         let mut report = local.ok_or(HistorySearchError::Disabled)?;
         report.missing_members = others
