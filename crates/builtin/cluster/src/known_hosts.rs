@@ -10,12 +10,17 @@ use std::time::{Duration, Instant};
 
 use portolan_replication::{MAX_MEMBERS, MemberId, MemberReplicationStatus, MemberState};
 
+pub(crate) use self::names::{HostNames, RememberedNames};
 pub(crate) use self::store::KnownHostStore;
+use crate::absent::Absence;
 use crate::problems::PLUGIN;
+use crate::seeds::SeedLookup;
 
+mod names;
 mod store;
 #[cfg(test)]
 mod tests;
+mod writer;
 
 /// The other hosts, by the IDs of their latest processes.
 #[derive(Debug, Default)]
@@ -39,8 +44,12 @@ pub(crate) struct KnownHost {
     updated: Instant,
     /// Whether the host is known only from the file, so that its state may have changed since.
     is_restored: bool,
-    /// Whether replication lists its process.
+    /// Whether replication lists its process for another reason than a hold.
     is_listed: bool,
+    /// Whether the user has said that its absence is no fault.
+    pub(crate) is_often_off: bool,
+    /// Whether the name of a seed has led to it and to other hosts, as that of a headless Service does.
+    is_replica: bool,
     /// Whether a seed has led to its address.
     was_seed: bool,
     heard_at: Option<Instant>,
@@ -77,6 +86,9 @@ enum RemovalReason {
 
 /// The time for which an absent host counts as a recent member, and keeps publishers from deleting names.
 pub(crate) const MISSING_GRACE: Duration = Duration::from_hours(1);
+
+/// The time that a restart or an upgrade may take before it is reported.
+pub(crate) const RESTART_GRACE: Duration = Duration::from_mins(5);
 
 /// The time after which an absent host is forgotten.
 const MAX_ABSENCE: Duration = Duration::from_hours(30 * 24);
@@ -172,7 +184,9 @@ impl KnownHosts {
             keeps_names_for: ongoing_absence.map_or(MISSING_GRACE, |host| host.keeps_names_for),
             updated: now,
             is_restored: false,
-            is_listed: true,
+            is_listed: !view.is_held,
+            is_often_off: false,
+            is_replica: known.is_some_and(|host| host.is_replica),
             was_seed: known.is_some_and(|host| host.was_seed),
             heard_at: view.heard_at,
         };
@@ -190,6 +204,37 @@ impl KnownHosts {
         }
     }
 
+    /// Marks the hosts that are often off, and the replicas behind the names of `seeds`. Call it after each update.
+    pub(crate) fn mark(&mut self, often_off: &BTreeSet<String>, seeds: &[SeedLookup]) {
+        for host in self.hosts.values_mut() {
+            host.is_often_off = often_off.contains(host.id.name());
+            host.is_replica |= seeds.iter().any(|seed| seed.has_replica_at(host.address));
+        }
+    }
+
+    pub(crate) fn contains(&self, id: &MemberId) -> bool {
+        self.hosts.contains_key(id)
+    }
+
+    /// Returns the names of all hosts.
+    pub(crate) fn names(&self) -> BTreeSet<&str> {
+        self.hosts.keys().map(MemberId::name).collect()
+    }
+
+    /// Returns whether some hosts are absent, and each of them is often off.
+    pub(crate) fn are_all_absent_often_off(&self) -> bool {
+        self.absent().next().is_some() && self.absent().all(|host| host.is_often_off)
+    }
+
+    /// Returns whether a seed stands for an absent host that is often off.
+    pub(crate) fn is_often_off_seed(&self, seed: &SeedLookup) -> bool {
+        // The router may forget the name of a host that is off.
+        let first_label = seed.seed.host.split('.').next();
+        self.absent().filter(|host| host.is_often_off).any(|host| {
+            seed.addresses.contains(&host.address) || first_label == Some(host.id.name())
+        })
+    }
+
     /// Forgets the absent hosts called `name`.
     pub(crate) fn forget(&mut self, name: &str) {
         self.hosts
@@ -203,10 +248,9 @@ impl KnownHosts {
     /// Returns the addresses at which hosts may return to a cluster without a secret. That leaves out those
     /// of another cluster, which are kept [for their names](KnownHost::for_names_only).
     pub(crate) fn admitted(&self) -> Vec<SocketAddr> {
-        let is_about_to_expire = |host: &KnownHost| host.absent_for + MISSING_GRACE >= MAX_ABSENCE;
         self.hosts
             .values()
-            .filter(|host| !is_about_to_expire(host))
+            .filter(|host| !host.is_about_to_expire())
             .map(|host| host.address)
             .collect()
     }
@@ -237,7 +281,10 @@ impl KnownHosts {
 
     /// Returns the host that went away last, if this process has seen it stop.
     pub(crate) fn last_stopped(&self) -> Option<&KnownHost> {
-        let last = self.absent().min_by_key(|host| host.absent_for);
+        let last = self
+            .absent()
+            .filter(|host| !host.is_often_off)
+            .min_by_key(|host| host.absent_for);
         last.filter(|host| host.presence == HostPresence::Stopped && !host.is_restored)
     }
 
@@ -256,9 +303,46 @@ impl KnownHost {
         self.is_listed || self.absent_for < MISSING_GRACE
     }
 
-    /// Returns whether this process has seen the host fail within the last hour.
+    /// Returns whether this process has seen the host fail within the last hour, and it is not often off.
     pub(crate) fn has_failed(&self) -> bool {
-        self.presence == HostPresence::Lost && !self.is_restored && self.is_recent()
+        self.presence == HostPresence::Lost
+            && !self.is_restored
+            && self.is_recent()
+            && !self.is_often_off
+    }
+
+    /// Decides whether the absence of this host is an alarm. `views` has the states of all members.
+    pub(crate) fn absence(&self, views: &[MemberReplicationStatus]) -> Absence {
+        if self.is_often_off {
+            return Absence::OftenOff;
+        }
+        if self.has_failed() {
+            return Absence::Unexpected;
+        }
+        let is_restarting = self
+            .served_process(views)
+            .is_some_and(|view| view.held_for < RESTART_GRACE);
+        // A pod leaves the seeds only some time after it has stopped.
+        let may_be_replaced = self.is_replica && self.absent_for < RESTART_GRACE;
+        if is_restarting || may_be_replaced || self.is_about_to_expire() {
+            Absence::Excused
+        } else {
+            Absence::Unexpected
+        }
+    }
+
+    /// Returns the last process of this absent host, if its records are still served.
+    pub(crate) fn served_process<'v>(
+        &self,
+        views: &'v [MemberReplicationStatus],
+    ) -> Option<&'v MemberReplicationStatus> {
+        views
+            .iter()
+            .find(|view| view.served && !view.state.is_live() && view.id.name() == self.id.name())
+    }
+
+    fn is_about_to_expire(&self) -> bool {
+        self.absent_for + MISSING_GRACE >= MAX_ABSENCE
     }
 
     /// Returns whether a seed has led to the host, although it may no longer do so.

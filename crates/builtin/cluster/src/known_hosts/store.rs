@@ -1,18 +1,15 @@
-//! Keeps the known hosts in `cluster-PORT.hosts`, a [`RecoveryFile`] with a [`StoredHosts`].
+//! Keeps the known hosts in `cluster-PORT.hosts`, a [`RecoveryFile`](portolan_state::RecoveryFile) with a [`StoredHosts`].
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use portolan_replication::MemberId;
-use portolan_state::{RecoveryFile, StateDirectory};
+use portolan_state::StateDirectory;
 use ring::hmac;
 use serde::{Deserialize, Serialize};
-use tokio::sync::watch;
-use tokio::task::spawn_blocking;
-use tokio_util::task::AbortOnDropHandle;
 
+use super::writer::BackgroundFile;
 use super::{HostPresence, KnownHost, KnownHosts, MAX_KNOWN_HOSTS, MISSING_GRACE};
 use crate::config::{ClusterConfig, SeedAddress};
 
@@ -25,8 +22,7 @@ pub(crate) struct KnownHostStore {
     pub(crate) key: Option<Vec<u8>>,
     /// Whether the file had hosts at the start, and was written with the present settings.
     pub(crate) knew_cluster: bool,
-    content: watch::Sender<StoredHosts>,
-    _writer: AbortOnDropHandle<()>,
+    file: BackgroundFile<StoredHosts>,
 }
 
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -51,11 +47,6 @@ struct StoredHost {
 /// The step in which the time for a host's names is stored, so that the file is rarely written.
 const STEP_MINUTES: u64 = 5;
 
-/// The shortest time between two writes.
-const WRITE_INTERVAL: Duration = Duration::from_millis(500);
-
-const RETRY_INTERVAL: Duration = Duration::from_secs(10);
-
 impl KnownHostStore {
     /// Returns the store and its hosts. Those that were stored with other settings may belong to another
     /// cluster, so they only keep their names at providers.
@@ -66,14 +57,12 @@ impl KnownHostStore {
         now: Instant,
     ) -> (Self, KnownHosts) {
         let name = format!("cluster-{}.hosts", config.bind.port());
-        let file = Arc::new(RecoveryFile::<StoredHosts>::new(directory, &name));
-        let reader = Arc::clone(&file);
-        let stored = spawn_blocking(move || reader.read()).await.ok().flatten();
+        let file = BackgroundFile::<StoredHosts>::open(directory, &name).await;
 
         let label = config.label.clone();
         let seeds = config.settings.seeds.clone();
         let cluster = fingerprint(&label, &seeds, key.as_deref());
-        let stored = stored.unwrap_or_default();
+        let stored = file.content();
         let is_same_cluster = stored.cluster == cluster;
         let knew_cluster = is_same_cluster && !stored.hosts.is_empty();
         let hosts = (0..)
@@ -94,19 +83,12 @@ impl KnownHostStore {
             ..KnownHosts::default()
         };
 
-        let (content, changes) = watch::channel(stored);
-        let writer = tokio::runtime::Handle::current().spawn(write_changes(
-            directory.clone(),
-            file,
-            changes,
-        ));
         let store = Self {
             label,
             seeds,
             key,
             knew_cluster,
-            content,
-            _writer: AbortOnDropHandle::new(writer),
+            file,
         };
         (store, known)
     }
@@ -117,8 +99,7 @@ impl KnownHostStore {
             cluster: fingerprint(&self.label, &self.seeds, self.key.as_deref()),
             hosts: hosts.hosts.values().map(StoredHost::new).collect(),
         };
-        self.content
-            .send_if_modified(|saved| std::mem::replace(saved, content) != *saved);
+        self.file.save(content);
     }
 }
 
@@ -159,6 +140,8 @@ impl StoredHost {
             updated: now,
             is_restored: true,
             is_listed: false,
+            is_often_off: false,
+            is_replica: false,
             was_seed: self.was_seed,
             heard_at: None,
         }
@@ -171,25 +154,6 @@ fn fingerprint(label: &str, seeds: &[SeedAddress], key: Option<&[u8]>) -> [u8; 4
     let key = hmac::Key::new(hmac::HMAC_SHA256, key.unwrap_or_default());
     let tag = hmac::sign(&key, &settings);
     tag.as_ref().first_chunk().copied().unwrap_or_default()
-}
-
-async fn write_changes(
-    directory: StateDirectory,
-    file: Arc<RecoveryFile<StoredHosts>>,
-    mut changes: watch::Receiver<StoredHosts>,
-) {
-    directory.wait_for_final_user().await;
-    while file.path().is_some() && changes.changed().await.is_ok() {
-        let file = Arc::clone(&file);
-        let content = changes.borrow_and_update().clone();
-        // A cluster works without the file, so a failure is not a problem.
-        if let Ok(Err(error)) = spawn_blocking(move || file.write(&content)).await {
-            tracing::debug!(plugin = "docker-cluster", %error, "cannot store the known hosts");
-            changes.mark_changed();
-            tokio::time::sleep(RETRY_INTERVAL).await;
-        }
-        tokio::time::sleep(WRITE_INTERVAL).await;
-    }
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@ use std::path::Path;
 
 use portolan_replication::MemberState::{Alive, Failed, Leaving};
 use portolan_runtime::clock::now;
-use portolan_state::StateDirectory;
+use portolan_state::{MemberRequests, MemberRole, StateDirectory};
 
 use super::*;
 use crate::testing::{config, view};
@@ -34,6 +34,67 @@ fn a_failed_host_is_an_alarm_for_an_hour_joined_for_a_day_and_absent_for_a_month
         assert_eq!(update(&mut hosts, &[], start + time), after);
         before = after;
     }
+}
+
+#[test]
+fn a_stopped_host_is_an_alarm_once_its_names_are_gone_or_have_been_held_for_five_minutes() {
+    let held = |held_for| MemberReplicationStatus {
+        served: true,
+        is_held: true,
+        held_for,
+        ..view("b", 1, 2, Leaving)
+    };
+    let mut hosts = KnownHosts::default();
+    hosts.update(&[held(Duration::ZERO)], None, now());
+    let absence = |hosts: &KnownHosts, views: &[_]| hosts.absent().next().unwrap().absence(views);
+    assert_eq!(
+        absence(&hosts, &[held(Duration::from_secs(299))]),
+        Absence::Excused
+    );
+    assert_eq!(absence(&hosts, &[held(RESTART_GRACE)]), Absence::Unexpected);
+    assert_eq!(absence(&hosts, &[]), Absence::Unexpected);
+
+    hosts.mark(&["b".to_owned()].into(), &[]);
+    assert_eq!(absence(&hosts, &[]), Absence::OftenOff);
+}
+
+#[test]
+fn a_pod_that_has_stopped_is_no_alarm_while_the_seeds_may_still_drop_it() {
+    let start = now();
+    let pod = view("b", 1, 2, Leaving);
+    let service = SeedLookup {
+        seed: config("0.0.0.0:7946", "portolan.dns.svc")
+            .settings
+            .seeds
+            .remove(0),
+        addresses: vec![pod.address.unwrap(), ([192, 0, 2, 9], 2).into()],
+        failure: None,
+    };
+    let mut hosts = KnownHosts::default();
+    hosts.update(&[pod], None, start);
+    hosts.mark(&BTreeSet::new(), &[service]);
+    for (time, expected) in [
+        (SECOND, Absence::Excused),
+        (RESTART_GRACE, Absence::Unexpected),
+    ] {
+        hosts.update(&[], None, start + time);
+        assert_eq!(hosts.absent().next().unwrap().absence(&[]), expected);
+    }
+}
+
+#[test]
+fn a_crash_whose_names_stay_held_is_a_failure_for_only_an_hour() {
+    let crashed = [MemberReplicationStatus {
+        is_held: true,
+        ..view("b", 1, 2, Failed)
+    }];
+    let mut hosts = KnownHosts::default();
+    let start = now();
+    assert_eq!(update(&mut hosts, &crashed, start), [1, 1, 1]);
+    assert_eq!(
+        update(&mut hosts, &crashed, start + MISSING_GRACE),
+        [1, 0, 1]
+    );
 }
 
 #[test]
@@ -161,4 +222,18 @@ async fn the_hosts_of_version_1_are_joined_and_admitted_only_with_the_same_seeds
         let [absent, ..] = update(&mut hosts, &[], now() + Duration::from_hours(1));
         assert_eq!(absent, expected[0] / 2);
     }
+}
+
+#[tokio::test]
+async fn the_names_of_version_1_have_their_role_their_items_and_their_rows() {
+    let samples = StateDirectory::new(Some(Path::new(env!("CARGO_MANIFEST_DIR")).join("samples")));
+    let requests = MemberRequests::default();
+    let remembered = RememberedNames::open(&samples, 7946, &requests).await;
+    assert_eq!(requests.role("host-b"), Some(MemberRole::DnsHost));
+
+    let names = remembered.of("host-b").unwrap();
+    assert_eq!(names.count, 3);
+    let container = names.sources().pop().unwrap();
+    assert_eq!(&*container.origin.item.unwrap().name, "paperless");
+    assert_eq!(container.rows[0].owner.to_string(), "paperless.home.arpa.");
 }
