@@ -5,6 +5,7 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 use portolan_replication::{MemberState, MemberStatus};
 
+use crate::AbsentHost;
 use crate::cluster::ClusterHandle;
 
 /// A shared view of the running clusters, read by the console and the admin endpoints.
@@ -28,10 +29,10 @@ impl ActiveClusters {
     /// Returns the members without the failed processes of hosts that are back, and then the absent hosts.
     pub fn hosts(&self) -> Vec<MemberStatus> {
         let mut hosts = self.members();
-        let clusters = self.0.load();
-        let mut absent: Vec<_> = clusters
-            .iter()
-            .flat_map(|cluster| cluster.absent_hosts().to_vec())
+        let mut absent: Vec<_> = self
+            .absent_hosts()
+            .into_iter()
+            .map(|host| host.status)
             .collect();
         hosts.retain(|member| {
             member.state != MemberState::Failed
@@ -40,6 +41,15 @@ impl ActiveClusters {
         });
         absent.retain(|host| hosts.iter().all(|listed| listed.address != host.address));
         [hosts, absent].concat()
+    }
+
+    /// Returns the known hosts that are not running members.
+    pub fn absent_hosts(&self) -> Vec<AbsentHost> {
+        let clusters = self.0.load();
+        clusters
+            .iter()
+            .flat_map(|cluster| cluster.absent_hosts().to_vec())
+            .collect()
     }
 
     /// Forgets the absent hosts called `name`, and returns whether there were any.

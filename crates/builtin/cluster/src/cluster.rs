@@ -22,7 +22,7 @@ use crate::shared::{ForgetRequest, SharedClusterState, report_not_started};
 use crate::start_error::ClusterStartError;
 use crate::task::ClusterTask;
 use crate::versions::ZoneVersionExchange;
-use crate::{ReceivingLayers, SharedLayers};
+use crate::{AbsentHost, ReceivingLayers, SharedLayers};
 
 /// A handle to the running cluster member.
 ///
@@ -191,7 +191,7 @@ impl ClusterHandle {
         self.shared.members.load_full()
     }
 
-    pub(crate) fn absent_hosts(&self) -> Arc<Vec<MemberStatus>> {
+    pub(crate) fn absent_hosts(&self) -> Arc<Vec<AbsentHost>> {
         self.shared.absent.load_full()
     }
 

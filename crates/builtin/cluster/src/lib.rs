@@ -15,6 +15,7 @@
 
 #![forbid(unsafe_code)]
 
+mod absent;
 mod active;
 mod admission;
 mod advertise;
@@ -45,6 +46,7 @@ mod task;
 mod testing;
 mod versions;
 
+pub use absent::{Absence, AbsentHost};
 pub use active::ActiveClusters;
 pub use advertise::AdvertiseError;
 pub use attachment::{TableAttachment, TableLayerFeed};
@@ -57,7 +59,8 @@ pub use portolan_replication::{
     HOLD_LIMIT, MemberState, MemberStatus, ReplicationRules, ZoneVersion,
 };
 pub use problems::{
-    MEMBER_ABSENT, MEMBER_FAILED, OUT_OF_SYNC, SETTINGS_DIFFER, SETTINGS_NOT_SHARED,
+    MEMBER_ABSENT, MEMBER_FAILED, MEMBER_MISSING, MEMBER_OFF, OUT_OF_SYNC, SETTINGS_DIFFER,
+    SETTINGS_NOT_SHARED,
 };
 pub use shared_layers::{SharedLayer, SharedLayers};
 pub use start_error::ClusterStartError;

@@ -1,15 +1,17 @@
 //! The problems that a cluster member reports.
 
+pub(crate) mod absence;
+
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 
 use portolan_problems::{Problem, ProblemKind};
 use portolan_proto::Name;
-use portolan_replication::{HOLD_LIMIT, MemberId, RecordRejection};
+use portolan_replication::{MemberId, RecordRejection};
 
+use self::absence::HostLoss;
 use crate::config::SeedAddress;
 use crate::gossip::PeerMismatch;
-use crate::known_hosts::KnownHost;
 use crate::start_error::ClusterStartError;
 
 pub(crate) const ALONE: ProblemKind = ProblemKind::critical("alone");
@@ -34,8 +36,12 @@ pub const SETTINGS_NOT_SHARED: ProblemKind = ProblemKind::warning("settings_not_
 pub(crate) const RECORDS_IGNORED: ProblemKind = ProblemKind::notice("member_records_ignored");
 pub(crate) const SERVICE_CLASH: ProblemKind = ProblemKind::notice("cluster_service_clash");
 pub(crate) const MEMBER_INDIRECT: ProblemKind = ProblemKind::info("member_indirect");
-/// The problem of a known host that is not a member at present.
+/// The problem of a known host that is not a member, and should be.
+pub const MEMBER_MISSING: ProblemKind = ProblemKind::warning("member_missing");
+/// The problem of a known host that is probably restarting.
 pub const MEMBER_ABSENT: ProblemKind = ProblemKind::info("member_absent");
+/// The problem of an absent host that is marked as often off.
+pub const MEMBER_OFF: ProblemKind = ProblemKind::info("member_off");
 pub(crate) const SHARED_NAME: ProblemKind = ProblemKind::info("cluster_shared_name");
 pub(crate) const RECORDS_HOST_LOCAL: ProblemKind = ProblemKind::info("records_host_local");
 pub(crate) const SENSITIVE_NAME: ProblemKind = ProblemKind::info("member_sensitive_name");
@@ -50,7 +56,11 @@ pub(crate) enum MemberIsolationCause<'a> {
     /// secret, differ from ours.
     Refused(IpAddr, PeerMismatch),
     /// This member was the last to leave.
-    MemberLeft { member: &'a str, port: u16 },
+    MemberLeft {
+        member: &'a str,
+        port: u16,
+        loss: HostLoss,
+    },
     /// This seed cannot be joined, with the error.
     SeedUnreachable(SocketAddr, String, JoinObstacle),
     /// The host name of this seed (a configured member to join) resolves to no address.
@@ -119,12 +129,13 @@ pub(crate) fn alone(name: &str, isolation: &MemberIsolationCause<'_>, is_held: b
         MemberIsolationCause::Refused(ip, mismatch) => {
             (mismatch_cause(*ip, mismatch), mismatch_remedy(mismatch))
         }
-        MemberIsolationCause::MemberLeft { member, port } => (
+        MemberIsolationCause::MemberLeft { member, port, .. } => (
             format!("The member {member} has stopped, or has left the cluster."),
             format!(
-                "Start Portolan on {member}. If it is running, {}. If the host was removed, turn \
-                 off cluster_enabled here.",
-                checks(*port)
+                "Start Portolan on {member}. If it is running, {}. {} If the host was removed, \
+                 turn off cluster_enabled here.",
+                checks(*port),
+                absence::often_off_hint(member)
             ),
         ),
         // The seed is left out of the remedy, which has to stay the same while several fail.
@@ -160,7 +171,7 @@ pub(crate) fn alone(name: &str, isolation: &MemberIsolationCause<'_>, is_held: b
         ),
     };
     let names = match (isolation, is_held) {
-        (MemberIsolationCause::MemberLeft { .. }, true) => held_names(),
+        (MemberIsolationCause::MemberLeft { loss, .. }, _) => loss.to_string(),
         (_, true) => "Only the held names of other hosts are served.".to_owned(),
         _ => "The names of other hosts are not served.".to_owned(),
     };
@@ -185,61 +196,6 @@ pub(crate) fn not_started(name: &str, port: u16, error: &ClusterStartError) -> P
     problem(ALONE, name, format!("{name} cannot join its cluster."))
         .with_detail(format!("Cluster membership does not start: {error}."))
         .with_remedy(remedy)
-}
-
-/// The state of the names of a member that has failed.
-#[derive(Clone, Copy)]
-pub(crate) enum AbsentMemberNames {
-    Served,
-    Held,
-    Withdrawn,
-}
-
-pub(crate) fn member_failed(
-    name: &str,
-    address: SocketAddr,
-    names: AbsentMemberNames,
-    mismatch: Option<&PeerMismatch>,
-) -> Problem {
-    let records = match names {
-        AbsentMemberNames::Served => "Any names that it has sent are still served.".to_owned(),
-        AbsentMemberNames::Held => held_names(),
-        AbsentMemberNames::Withdrawn => "Its names are withdrawn.".to_owned(),
-    };
-    let (cause, remedy) = match mismatch {
-        Some(mismatch) => (
-            mismatch_cause(address.ip(), mismatch),
-            mismatch_remedy(mismatch),
-        ),
-        None => (
-            format!("It stopped responding at {address}."),
-            format!(
-                "Check that {name} is on and runs Portolan, and that its firewall lets this host reach \
-                 port {} over TCP and UDP. If {} is not its address, correct cluster_advertise_addr \
-                 there. If the host was removed, run portolan members forget {name}.",
-                address.port(),
-                address.ip()
-            ),
-        ),
-    };
-    let title = format!("The cluster member {name} is unreachable.");
-    problem(MEMBER_FAILED, name, title)
-        .with_detail(format!("{cause} {records}"))
-        .with_remedy(remedy)
-}
-
-pub(crate) fn member_absent(host: &KnownHost) -> Problem {
-    let name = host.id.name();
-    let address = host.address;
-    problem(
-        MEMBER_ABSENT,
-        name,
-        format!("The host {name} is absent from the cluster."),
-    )
-    .with_detail(format!("It was last a member at {address}."))
-    .with_remedy(format!(
-        "Check Portolan on {name}. If the host was removed, run portolan members forget {name}."
-    ))
 }
 
 pub(crate) fn member_indirect(host: &str, member: &str, port: u16) -> Problem {
@@ -541,11 +497,6 @@ const RAISE_LIMIT: &str = "Raise cluster_max_records on all members, or use fewe
 
 fn problem(kind: ProblemKind, subject: impl Into<String>, title: impl Into<String>) -> Problem {
     Problem::new(kind, subject, title).with_plugin(PLUGIN)
-}
-
-fn held_names() -> String {
-    let minutes = HOLD_LIMIT.as_secs() / 60;
-    format!("Its names are held while its host is up, for at most {minutes} minutes.")
 }
 
 /// Returns the advice on what to check on a host that does not respond.

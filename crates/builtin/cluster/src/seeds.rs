@@ -58,6 +58,15 @@ pub(crate) const MAX_SEEDS: usize = 64;
 /// Maximum number of addresses per seed.
 const MAX_ADDRESSES: usize = 256;
 
+impl SeedLookup {
+    /// Returns whether the seed leads to `address`, and to another one of the same family.
+    pub(crate) fn has_replica_at(&self, address: SocketAddr) -> bool {
+        let is_sibling =
+            |other: &SocketAddr| *other != address && other.is_ipv4() == address.is_ipv4();
+        self.addresses.contains(&address) && self.addresses.iter().any(is_sibling)
+    }
+}
+
 impl SeedResolver {
     /// Creates the resolver of the member that is bound to `bind`.
     pub(crate) fn new(bind: SocketAddr) -> Self {

@@ -16,7 +16,7 @@ use crate::config::ClusterConfig;
 use crate::messaging::MemberServices;
 use crate::start_error::ClusterStartError;
 use crate::versions::ZoneVersionExchange;
-use crate::{SharedLayers, problems};
+use crate::{AbsentHost, SharedLayers, problems};
 
 /// The state that the cluster task shares with its handle.
 #[derive(Debug)]
@@ -42,7 +42,7 @@ pub(crate) struct SharedClusterState {
     /// The current status of all members.
     pub(crate) members: ArcSwap<Vec<MemberStatus>>,
     /// The known hosts that are absent. Their last processes may still be among `members`.
-    pub(crate) absent: ArcSwap<Vec<MemberStatus>>,
+    pub(crate) absent: ArcSwap<Vec<AbsentHost>>,
     /// The way to the cluster task, once that runs.
     pub(crate) forget_requests: OnceLock<mpsc::Sender<ForgetRequest>>,
 }

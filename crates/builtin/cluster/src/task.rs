@@ -21,6 +21,7 @@ use portolan_replication::{
 use portolan_runtime::clock::now;
 use start::{QUIET_PERIOD, StartupProgress};
 use tables::TableConnection;
+pub(crate) use tables::remote_source;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
@@ -30,7 +31,7 @@ use crate::admission::{HostAdmission, OwnSubnet};
 use crate::advertise::AdvertisedAddress;
 use crate::config::{ClusterConfig, ClusterSecret, ClusterSettings};
 use crate::gossip::{GossipConfig, GossipNode};
-use crate::known_hosts::KnownHostStore;
+use crate::known_hosts::{KnownHostStore, RememberedNames};
 use crate::messaging::{MemberMessaging, MemberRoster};
 use crate::metrics::ClusterMetrics;
 use crate::notice_reporter::ReplicationNoticeReporter;
@@ -39,6 +40,7 @@ use crate::shared::SharedClusterState;
 use crate::start_error::ClusterStartError;
 use crate::{advertise, gossip, problems, secret};
 
+mod absences;
 mod address_change;
 mod admission;
 mod desired;
@@ -135,6 +137,8 @@ impl ClusterTask {
         let directory = shared.services.settings.directory();
         let (host_store, hosts) =
             KnownHostStore::open(directory, &config, keys.first().cloned(), now()).await;
+        let names =
+            RememberedNames::open(directory, config.bind.port(), &shared.services.requests).await;
 
         let admission = Arc::new(HostAdmission::new(
             config.networks.clone(),
@@ -175,7 +179,7 @@ impl ClusterTask {
             refreshed_at: now,
             is_dirty: false,
             tables: TableConnection::new(),
-            hosts: HostMemory::new(hosts, host_store),
+            hosts: HostMemory::new(hosts, host_store, names),
             search: MemberSearch::new(seeds, advertised.address),
             outbox: MemberOutbox::new(),
             address: OwnAddress::new(advertised),

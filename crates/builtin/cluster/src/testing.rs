@@ -79,6 +79,7 @@ pub(crate) fn view(
         records: 0,
         served: false,
         is_held: false,
+        held_for: Duration::ZERO,
         is_ignored: false,
         complete: true,
         in_sync: true,

@@ -14,9 +14,8 @@ use super::joyride::JoyrideHosts;
 use super::shared_address::SharedAddressDetector;
 use super::{ClusterTask, now};
 use crate::gossip::{JoinError, PeerMismatch};
-use crate::known_hosts::{KnownHost, KnownHosts, latest_by_name};
 use crate::problems::{
-    AbsentMemberNames, JoinObstacle, MemberIsolationCause, PLUGIN, {self},
+    JoinObstacle, MemberIsolationCause, PLUGIN, {self},
 };
 use crate::seeds::SeedLookup;
 use crate::{advertise, shared_names};
@@ -53,7 +52,7 @@ struct InvalidRecordCounts {
 }
 
 /// The peers with which a connection fails because of different settings.
-type PeerConfigMismatches = BTreeMap<IpAddr, PeerMismatch>;
+pub(super) type PeerConfigMismatches = BTreeMap<IpAddr, PeerMismatch>;
 
 impl ClusterTask {
     /// Handles the replication notices that raise or clear a problem.
@@ -98,20 +97,20 @@ impl ClusterTask {
         let seeds = self.search.seeds.lookups();
         let knows_nobody = self.knows_nobody(views);
         let is_address_shared = self.health.shared_address.other_member(now()).is_some();
-        let is_alone = knows_nobody && self.start.is_over && !is_address_shared;
+        let is_explained = is_address_shared || self.hosts.known.are_all_absent_often_off();
+        let is_alone = knows_nobody && self.start.is_over && !is_explained;
         let mismatches = self.config_mismatches(&seeds, is_alone);
-        let isolation = is_alone.then(|| self.isolation_cause(&seeds, &mismatches));
+        let isolation = is_alone.then(|| self.isolation_cause(views, &seeds, &mismatches));
 
         self.report_isolation(views, isolation.as_ref());
-        self.health
-            .report_failures(&self.hosts.known, views, &mismatches);
+        self.report_failures(views, &mismatches);
         self.report_refusals(&mismatches, isolation.as_ref());
         self.report_unresolved(&seeds, isolation.as_ref());
-        self.report_absences(&seeds, &mismatches, isolation.as_ref());
+        self.report_absences(views, &seeds, &mismatches, isolation.as_ref());
         if knows_nobody {
             self.health.reporter.replace(problems::SEED_UNREACHABLE, []);
         } else {
-            self.report_unreachable_seeds(&seeds, &mismatches);
+            self.report_unreachable_seeds(views, &seeds, &mismatches);
         }
         self.report_indirect();
         self.report_out_of_sync(views);
@@ -142,10 +141,16 @@ impl ClusterTask {
         );
     }
 
-    fn report_unreachable_seeds(&self, seeds: &[SeedLookup], mismatches: &PeerConfigMismatches) {
-        let unreachable = seeds
-            .iter()
-            .filter_map(|seed| self.unreachable_seed_problem(seed, mismatches));
+    fn report_unreachable_seeds(
+        &self,
+        views: &[MemberReplicationStatus],
+        seeds: &[SeedLookup],
+        mismatches: &PeerConfigMismatches,
+    ) {
+        let unreachable = seeds.iter().filter_map(|seed| {
+            let problem = self.unreachable_seed_problem(seed, mismatches)?;
+            Some(problem.duplicate_if(self.is_missing_seed(seed, views)))
+        });
         self.health
             .reporter
             .replace(problems::SEED_UNREACHABLE, unreachable);
@@ -184,38 +189,6 @@ impl ClusterTask {
             problems::MEMBER_REFUSED,
             strangers.into_iter().chain(refused),
         );
-    }
-
-    /// Reports the absent hosts.
-    fn report_absences(
-        &self,
-        seeds: &[SeedLookup],
-        mismatches: &PeerConfigMismatches,
-        isolation: Option<&MemberIsolationCause<'_>>,
-    ) {
-        let mut absent = latest_by_name(self.hosts.known.absent());
-        absent.retain(|_, host| self.start.is_over && !host.has_failed());
-        if let Some(MemberIsolationCause::MemberLeft { member, .. }) = isolation {
-            absent.remove(member);
-        }
-        // A member that is alone for another reason does not report its seeds.
-        let are_seeds_reported = isolation.is_none_or(MemberIsolationCause::concerns_seed);
-        let problems = absent.into_values().map(|host| {
-            let is_refused = mismatches.contains_key(&host.address.ip());
-            let is_reported_seed = are_seeds_reported && self.is_failing_seed(host, seeds);
-            problems::member_absent(host).duplicate_if(is_refused || is_reported_seed)
-        });
-        self.health
-            .reporter
-            .replace(problems::MEMBER_ABSENT, problems);
-    }
-
-    /// Returns whether a seed that leads to `host`, or that used to, cannot be joined.
-    fn is_failing_seed(&self, host: &KnownHost, seeds: &[SeedLookup]) -> bool {
-        seeds.iter().any(|seed| match &seed.addresses[..] {
-            [] => seed.failure.is_some() && host.was_seed(),
-            addresses => addresses.contains(&host.address) && self.join_error(seed).is_some(),
-        })
     }
 
     /// Reports each live member that is out of sync, unless another member has our address and explains that.
@@ -311,15 +284,17 @@ impl ClusterTask {
     /// Returns the most likely reason why this member is alone.
     fn isolation_cause<'s>(
         &'s self,
+        views: &[MemberReplicationStatus],
         seeds: &'s [SeedLookup],
         mismatches: &PeerConfigMismatches,
     ) -> MemberIsolationCause<'s> {
         if let Some((ip, mismatch)) = mismatches.first_key_value() {
             MemberIsolationCause::Refused(*ip, mismatch.clone())
-        } else if let Some(KnownHost { id, address, .. }) = self.hosts.known.last_stopped() {
+        } else if let Some(host) = self.hosts.known.last_stopped() {
             MemberIsolationCause::MemberLeft {
-                member: id.name(),
-                port: address.port(),
+                member: host.id.name(),
+                port: host.address.port(),
+                loss: self.loss_of(host, views),
             }
         } else if let Some((address, error)) = seeds.iter().find_map(|seed| self.join_error(seed)) {
             let obstacle = self.join_obstacle(address, error);
@@ -375,6 +350,7 @@ impl ClusterTask {
         let (address, error) = self.join_error(seed)?;
         let mut failed = self.hosts.known.failed();
         let is_covered = mismatches.contains_key(&address.ip())
+            || self.hosts.known.is_often_off_seed(seed)
             || failed.any(|host| seed.addresses.contains(&host.address));
         if is_covered {
             return None;
@@ -407,6 +383,7 @@ impl ClusterTask {
         let reporter = &self.health.reporter;
         let failures: Vec<(&SeedLookup, &str)> = seeds
             .iter()
+            .filter(|lookup| !self.hosts.known.is_often_off_seed(lookup))
             .filter_map(|lookup| Some((lookup, lookup.failure.as_deref()?)))
             .collect();
         reporter.retain(problems::SEED_UNRESOLVED, |host| {
@@ -487,36 +464,6 @@ impl ClusterHealth {
             }
             !invalid.refusals.is_empty()
         });
-    }
-
-    fn report_failures(
-        &self,
-        hosts: &KnownHosts,
-        views: &[MemberReplicationStatus],
-        mismatches: &PeerConfigMismatches,
-    ) {
-        let latest = latest_by_name(hosts.failed());
-        self.reporter
-            .retain(problems::MEMBER_FAILED, |name| latest.contains_key(name));
-        for (member, KnownHost { id, address, .. }) in latest {
-            let names = match views.iter().find(|view| view.id == *id) {
-                Some(view) if view.is_held => AbsentMemberNames::Held,
-                Some(view) if view.served => AbsentMemberNames::Served,
-                _ => AbsentMemberNames::Withdrawn,
-            };
-            let mismatch = mismatches.get(&address.ip());
-            let problem = problems::member_failed(member, *address, names, mismatch);
-            self.reporter.raise_with(problem, |problem| {
-                tracing::warn!(
-                    plugin = PLUGIN,
-                    member,
-                    id = id.as_str(),
-                    problem = problem.kind.code,
-                    hint = problem.remedy,
-                    "member failed"
-                );
-            });
-        }
     }
 
     fn report_unshared(&self, unshared: usize, shared: usize, limit: usize, source: Option<&str>) {

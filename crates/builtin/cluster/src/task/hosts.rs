@@ -3,10 +3,14 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use portolan_household::host::often_off_hosts;
 use portolan_replication::{MemberId, MemberReplicationStatus, MemberStatus};
 
 use super::{ClusterTask, now};
-use crate::known_hosts::{KnownHost, KnownHostStore, KnownHosts, latest_by_name};
+use crate::AbsentHost;
+use crate::known_hosts::{
+    KnownHost, KnownHostStore, KnownHosts, RESTART_GRACE, RememberedNames, latest_by_name,
+};
 use crate::seeds::SeedLookup;
 use crate::shared::ForgetRequest;
 
@@ -17,22 +21,29 @@ pub(super) struct HostMemory {
     /// Forgetting a host ends that.
     pub(super) awaits_seeds: bool,
     pub(super) store: KnownHostStore,
+    pub(super) names: RememberedNames,
     /// The processes of forgotten hosts that gossip still takes to be alive. They are no reason to admit a host.
     pub(super) forgotten: BTreeSet<MemberId>,
 }
 
 impl HostMemory {
-    pub(super) fn new(known: KnownHosts, store: KnownHostStore) -> Self {
+    pub(super) fn new(known: KnownHosts, store: KnownHostStore, names: RememberedNames) -> Self {
         Self {
             known,
             awaits_seeds: !store.knew_cluster,
             store,
+            names,
             forgotten: BTreeSet::new(),
         }
     }
 
     /// Follows the states of the members and the lookups of the seeds, and saves the list.
-    fn update(&mut self, views: &[MemberReplicationStatus], lookups: Vec<SeedLookup>) {
+    fn update(
+        &mut self,
+        views: &[MemberReplicationStatus],
+        lookups: Vec<SeedLookup>,
+        often_off: &BTreeSet<String>,
+    ) {
         let addresses: Vec<_> = lookups
             .iter()
             .flat_map(|seed| &seed.addresses)
@@ -42,6 +53,7 @@ impl HostMemory {
             !lookups.is_empty() && lookups.iter().all(|seed| !seed.addresses.is_empty());
         self.known
             .update(views, are_resolved.then_some(&addresses), now());
+        self.known.mark(often_off, &lookups);
 
         // A member stays in its cluster when a reload changes the seeds. Unless those lead to the same
         // cluster, the list must not bring it back there after the next start.
@@ -58,11 +70,32 @@ impl HostMemory {
 
 impl ClusterTask {
     pub(super) fn update_hosts(&mut self, views: &[MemberReplicationStatus]) {
-        self.hosts.update(views, self.search.seeds.lookups());
-        let absent = latest_by_name(self.hosts.known.absent()).into_values();
-        self.shared
-            .absent
-            .store(Arc::new(absent.map(absent_status).collect()));
+        let services = &self.shared.services;
+        let often_off = often_off_hosts(&services.settings.snapshot(), now());
+        self.hosts
+            .update(views, self.search.seeds.lookups(), &often_off);
+        let HostMemory { known, names, .. } = &mut self.hosts;
+        names.update(known, &self.replication, views, &services.requests, now());
+
+        // The address of a pod that has left the seeds may go to another program, which responds like its host.
+        let known_names = known.names();
+        for view in views {
+            if view.is_held && !known_names.contains(view.id.name()) {
+                self.replication
+                    .shorten_hold(&view.id, now() + RESTART_GRACE);
+            }
+        }
+
+        let absent = latest_by_name(known.absent())
+            .into_values()
+            .map(|host| AbsentHost {
+                status: absent_status(host),
+                absence: host.absence(views),
+                is_served: host.served_process(views).is_some(),
+                names: names.of(host.id.name()).cloned(),
+            })
+            .collect();
+        self.shared.absent.store(Arc::new(absent));
     }
 
     pub(super) async fn on_forget(&mut self, ForgetRequest { name, was_absent }: ForgetRequest) {

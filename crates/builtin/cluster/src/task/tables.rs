@@ -211,11 +211,7 @@ async fn send_to_table(
             None if is_derived(change.key) => vec![(to.derived.layer, rows.clone())],
             None => vec![(to.written.layer, rows.clone())],
         };
-        let source = RecordSource::Remote {
-            member: change.member.shared(),
-            key: change.key,
-            origin: Annotation(change.origin.on_host(change.member.name())),
-        };
+        let source = remote_source(change);
         parts
             .into_iter()
             .map(move |(layer, rows)| SourceRecordsUpdate {
@@ -230,4 +226,13 @@ async fn send_to_table(
     };
     // If the table is gone, no query needs the records.
     drop(to.table.send(batch).await);
+}
+
+/// Returns the source that the rows of another member have in the record table.
+pub(crate) fn remote_source(change: &RemoteRecordChange) -> RecordSource {
+    RecordSource::Remote {
+        member: change.member.shared(),
+        key: change.key,
+        origin: Annotation(change.origin.on_host(change.member.name())),
+    }
 }
