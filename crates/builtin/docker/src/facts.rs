@@ -2,6 +2,7 @@
 
 pub(crate) mod details;
 pub(crate) mod event;
+pub(crate) mod exit;
 pub(crate) mod image;
 pub(crate) mod network;
 pub(crate) mod ports;
@@ -17,6 +18,7 @@ use portolan_table::{LocalSource, RecordSource};
 use serde::{Deserialize, Serialize};
 
 use crate::facts::details::ContainerDetails;
+use crate::facts::exit::ProcessExit;
 use crate::facts::image::ContainerImage;
 use crate::facts::network::ContainerNetworks;
 use crate::facts::ports::{Exposure, PortMapping};
@@ -115,6 +117,7 @@ pub(crate) struct ContainerFacts {
     pub(crate) is_paused: bool,
     /// The state of the process. A service runs while one of its tasks does.
     pub(crate) process: ProcessState,
+    pub(crate) exit: ProcessExit,
     pub(crate) health: HealthStatus,
     /// The end of the latest health check that an inspection shows, in Unix nanoseconds on the
     /// engine's clock.
@@ -238,6 +241,14 @@ impl ContainerFacts {
             && matches!(self.process, ProcessState::Ended | ProcessState::Stopped)
     }
 
+    /// Returns the exit code of a container that should still run, and has failed for good.
+    pub(crate) fn crash_code(&self) -> Option<u8> {
+        match self.exit {
+            ProcessExit::Failed(code) if self.has_exited() && !self.is_job() => Some(code),
+            _ => None,
+        }
+    }
+
     /// Returns whether Compose or Swarm has created the container to run only once.
     pub(crate) fn is_job(&self) -> bool {
         self.labels
@@ -271,6 +282,7 @@ impl ContainerFacts {
     /// Marks the container as running, and discards its previous health status.
     pub(crate) fn start(&mut self) {
         self.process = ProcessState::Running;
+        self.exit = ProcessExit::Unremarkable;
         if self.health != HealthStatus::Unchecked {
             self.health = HealthStatus::Unknown;
         }
@@ -309,6 +321,10 @@ impl ContainerFacts {
             self.start();
         }
         self.process = seen.process;
+        // An inspection also has the exit code of a container that is about to restart.
+        if self.has_exited() {
+            self.exit = self.exit.merged(seen.exit);
+        }
         self.is_paused = seen.is_paused;
         self.ports = seen.ports;
         self.networks = seen.networks.or_else(|| self.networks.take());

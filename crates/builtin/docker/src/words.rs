@@ -33,6 +33,7 @@ const WORKLOAD: SourceKind = SourceKind {
     noun: "container",
     edit_hint: "Edit its labels",
     is_workload: true,
+    is_service: true,
     reach: RequiredReach::Block,
     group: &ENGINE,
     title: |source| format!("{} {} ({:.12})", source.kind.label, source.name, source.id),

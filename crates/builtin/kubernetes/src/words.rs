@@ -8,6 +8,7 @@ pub static OBJECT: SourceKind = SourceKind {
     word: "kubernetes",
     label: "Kubernetes object",
     noun: "object",
+    is_service: true,
     edit_hint: "Edit the object",
     group: &SourceGroupKind {
         word: "kubernetes",

@@ -54,6 +54,8 @@ pub struct FakeContainer {
     pub labels: BTreeMap<String, String>,
     /// The state as Docker reports it, such as `running` or `exited`.
     pub state: String,
+    /// The exit code of its process, once that has ended.
+    pub exit_code: u8,
     /// The health status as Docker reports it, or `None` without a health check.
     pub health: Option<String>,
     /// The environment variables, each as `NAME=VALUE`.
@@ -249,6 +251,7 @@ impl FakeContainer {
             name: format!("name-{id}"),
             labels: BTreeMap::from([(label.to_owned(), value.to_owned())]),
             state: "running".to_owned(),
+            exit_code: 137,
             health: None,
             image: "image:latest".to_owned(),
             built_in: FakeImageContent::default(),
@@ -383,7 +386,7 @@ impl FakeContainer {
             ("running", Some(health)) => format!("Up 2 seconds ({health})"),
             ("paused", _) => "Up 2 seconds (Paused)".to_owned(),
             ("restarting", _) => "Restarting (137) 2 seconds ago".to_owned(),
-            _ => "Exited (137) 2 seconds ago".to_owned(),
+            _ => format!("Exited ({}) 2 seconds ago", self.exit_code),
         }
     }
 
@@ -476,6 +479,16 @@ impl EngineControl {
     pub fn fail(&self, id: &str) {
         self.set_state(id, "restarting", "unhealthy");
         self.emit(id, "die");
+    }
+
+    /// Simulates a crash of a container without a restart policy.
+    pub fn crash(&self, id: &str, exit_code: u8) {
+        if let Some(container) = self.shared.state.lock().containers.get_mut(id) {
+            container.exit_code = exit_code;
+        }
+        self.set_state(id, "exited", "unhealthy");
+        self.emit(id, "die");
+        self.emit_network(id, "disconnect");
     }
 
     /// Restarts a container.
@@ -779,6 +792,7 @@ impl FakeDockerState {
             "Running": matches!(container.state.as_str(), "running" | "paused" | "restarting"),
             "Paused": container.state == "paused",
             "Restarting": container.state == "restarting",
+            "ExitCode": if container.has_process() { 0 } else { container.exit_code },
         });
         if let Some(health) = &container.health {
             state["Health"] = json!({ "Status": health, "FailingStreak": 0, "Log": [] });

@@ -8,6 +8,7 @@ use bollard::models::{
 };
 
 use crate::facts::details::ContainerDetails;
+use crate::facts::exit::ProcessExit;
 use crate::facts::image::ContainerImage;
 use crate::facts::network::{ContainerNetworks, network_host};
 use crate::facts::ports::{self, Exposure, PublishedPorts};
@@ -26,6 +27,7 @@ pub(crate) fn convert(id: &str, container: ContainerInspectResponse) -> Containe
         .as_ref()
         .map_or(Exposure::Open, Exposure::new);
     let host_config = container.host_config.unwrap_or_default();
+    let restart_policy = host_config.restart_policy.and_then(|policy| policy.name);
     let mode = host_config.network_mode.as_deref();
     let network_host = network_host(mode).map(str::to_owned);
     // Published ports have no effect in the host's network.
@@ -69,6 +71,7 @@ pub(crate) fn convert(id: &str, container: ContainerInspectResponse) -> Containe
         network_host,
         labels: Some(bounded_labels(labels)),
         process: process_state(&state),
+        exit: ProcessExit::from_inspection(&state, restart_policy),
         ports,
         bindings: Some(ports::tcp_bindings(&configured_ports)),
         exposure,

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bollard::models::{ContainerSummary, ContainerSummaryStateEnum};
 
+use crate::facts::exit::ProcessExit;
 use crate::facts::image::ContainerImage;
 use crate::facts::network::{ContainerNetworks, network_host};
 use crate::facts::ports::{self, PublishedPorts};
@@ -40,6 +41,7 @@ fn convert_entry(summary: ContainerSummary) -> Option<ContainerFacts> {
         Some(_) => None,
         None => summary.network_settings,
     };
+    let status = summary.status.as_deref().unwrap_or_default();
     Some(ContainerFacts {
         id: Arc::from(id),
         name: name
@@ -61,7 +63,8 @@ fn convert_entry(summary: ContainerSummary) -> Option<ContainerFacts> {
         proxy,
         labels: Some(bounded_labels(labels)),
         process: process.unwrap_or(ProcessState::Stopped),
-        health: HealthStatus::from_status_text(summary.status.as_deref().unwrap_or_default()),
+        exit: ProcessExit::from_status_text(status),
+        health: HealthStatus::from_status_text(status),
         ..ContainerFacts::default()
     })
 }

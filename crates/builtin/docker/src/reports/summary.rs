@@ -30,6 +30,8 @@ pub struct WorkloadSummary {
     pub project: Option<String>,
     /// The state of its process and its health check.
     pub state: ContainerState,
+    /// Its exit code, if it has crashed and is not restarted.
+    pub crash_code: Option<u8>,
     /// The first DNS names that it requests, in order of priority and with their final dots.
     pub names: Vec<String>,
     /// The ones of `names` that a reverse proxy serves, with its port.
@@ -166,6 +168,7 @@ impl EngineSnapshot {
         let inputs = verdict.naming_inputs()?;
         let project = project(inputs.labels);
         let is_worth_listing = match (facts.is_alive(), verdict.requests_no_name()) {
+            _ if facts.crash_code().is_some() => true,
             // It runs without a name, which the user may have forgotten.
             (true, true) => !is_one_off(inputs.labels) && !is_infra(&inputs),
             (true, false) => true,
@@ -212,6 +215,7 @@ impl EngineSnapshot {
             name: verdict.name.to_string(),
             project: project.map(escape_for_log),
             state,
+            crash_code: facts.crash_code(),
             names: names().map(|name| name.to_string()).collect(),
             sites: names().filter_map(site).collect(),
             web_port,

@@ -7,6 +7,7 @@ use super::pending_check::PendingHealthCheck;
 use super::proxies::InspectionObstacle;
 use super::{ContainerInspectRequest, MirrorNeeds};
 use crate::facts::image::ContainerImage;
+use crate::facts::ports::Exposure;
 use crate::facts::{ContainerFacts, ContainerId, HealthStatus, ProcessState};
 
 /// The facts of a container, and how far they can be trusted.
@@ -57,7 +58,7 @@ pub(super) enum InspectionState {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum InspectionNeed {
     None,
-    /// Only the ports of a stopped container or the details of a proxy are unknown, for which no name waits.
+    /// Only the ports or the restart policy of a stopped container, or the details of a proxy, are unknown, for which no name waits.
     Background,
     /// Only the networks and ports of a running container are unknown, which a list also shows.
     Deferrable,
@@ -212,7 +213,11 @@ impl MirroredContainer {
                 InspectionNeed::Urgent
             };
         }
-        if self.lacks_bindings(facts, needs) || self.lacks_proxy_details(facts) {
+        // Only its restart policy can show that a container with a bad exit code was stopped on purpose.
+        let may_have_crashed =
+            facts.crash_code().is_some() && facts.exposure == Exposure::Uninspected;
+        if self.lacks_bindings(facts, needs) || self.lacks_proxy_details(facts) || may_have_crashed
+        {
             return InspectionNeed::Background;
         }
         InspectionNeed::None

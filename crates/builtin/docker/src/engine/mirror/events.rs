@@ -7,6 +7,7 @@ use super::container::{InspectionState, MirroredContainer};
 use super::pending_check::PendingHealthCheck;
 use super::{EngineMirror, MirrorNeeds, MirrorUpdate};
 use crate::facts::event::{ContainerEvent, ContainerEventAction};
+use crate::facts::exit::ProcessExit;
 use crate::facts::{ContainerFacts, HealthStatus, ProcessState};
 
 /// The maximum time in nanoseconds between two events that arrive out of order. An even older event
@@ -121,6 +122,9 @@ impl MirroredContainer {
             | ContainerEventAction::Destroy => {
                 self.exited_at = Some(now);
                 self.inspection = InspectionState::Idle;
+                if event.action == ContainerEventAction::Stop {
+                    facts.exit = ProcessExit::Requested;
+                }
                 facts.process = match event.action {
                     _ if facts.process == ProcessState::Removed => ProcessState::Removed,
                     ContainerEventAction::Die => ProcessState::Ended,
