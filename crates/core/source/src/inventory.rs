@@ -197,6 +197,22 @@ impl Inventory {
         found
     }
 
+    /// Returns the first `limit` items that have no rows, each with its reason.
+    pub fn items_without_rows(&self, limit: usize) -> Vec<(LocalSource, NoRowsReason)> {
+        let state = self.0.state.lock();
+        state
+            .ledger
+            .reasons()
+            .take(limit)
+            .map(|(source, reason)| (source.clone(), reason.clone()))
+            .collect()
+    }
+
+    /// Counts the items that have no rows.
+    pub fn count_without_rows(&self) -> usize {
+        self.0.state.lock().ledger.reasons().count()
+    }
+
     pub(crate) fn sites_without_rows(&self) -> Arc<[LeftOutSite]> {
         let state = self.0.state.lock();
         state
