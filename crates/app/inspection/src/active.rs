@@ -19,7 +19,7 @@ use portolan_problems::ProblemReporter;
 use portolan_proto::{Name, Qname, Rtype};
 use portolan_runtime::clock::{now, wall_time};
 use portolan_server::RuntimeServerBlock;
-use portolan_table::{SourceGroupKind, TableLayerId};
+use portolan_table::{LayerLookupResult, SourceGroupKind, TableLayerId, TableSnapshot};
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
@@ -93,6 +93,31 @@ impl ActiveConfigSnapshot {
                 .iter()
                 .any(|kind| is_site_kind(kind))
         })
+    }
+
+    /// Returns whether any source has items for the list of services.
+    pub fn has_services(&self) -> bool {
+        self.sources
+            .iter()
+            .flat_map(|source| source.definition.kinds)
+            .any(|kind| kind.is_service)
+    }
+
+    /// Returns whether `name` is a site in the files of a reverse proxy, on this member or on another.
+    pub fn has_site(&self, name: &Name, table: &TableSnapshot) -> bool {
+        self.blocks
+            .iter()
+            .flat_map(|block| &block.layers)
+            .filter(|layer| layer.origin.is_shared())
+            .any(|layer| layer_has_name(table, layer.layer, name))
+    }
+
+    /// Returns whether a layer that some server block searches has `name`, or a wildcard for it.
+    pub(crate) fn has_local_records(&self, name: &Name, table: &TableSnapshot) -> bool {
+        self.blocks
+            .iter()
+            .flat_map(|block| &block.layers)
+            .any(|layer| layer_has_name(table, layer.layer, name))
     }
 
     /// Returns whether any server block keeps the addresses of a local name from strangers.
@@ -223,3 +248,10 @@ impl ActiveConfigSnapshot {
 
 /// The maximum time to wait for a reply from the task that watches a Docker engine.
 const ENGINE_REPLY_TIMEOUT: Duration = Duration::from_millis(200);
+
+fn layer_has_name(table: &TableSnapshot, layer: TableLayerId, name: &Name) -> bool {
+    !matches!(
+        table.lookup(layer, name.as_wire(), Rtype::A),
+        LayerLookupResult::Unknown | LayerLookupResult::EmptyNonTerminal
+    )
+}

@@ -14,7 +14,7 @@ mod visitor;
 
 use std::sync::Arc;
 
-use portolan_cluster::MEMBER_FAILED;
+use portolan_cluster::{MEMBER_FAILED, MEMBER_MISSING};
 use portolan_docker::DOCKER_AWAY;
 use portolan_proto::{BlockSign, Rcode, Rtype};
 use portolan_server::{ListenAddr, QueryTrace, QueryTraceRequest, QueryTraceResult};
@@ -310,6 +310,9 @@ fn raised_cause<'a>(
     facts: &QueryFacts,
     cause: &AnswerCause,
 ) -> Option<&'a ServerProblemItem> {
+    let is_about_member = |problem: &ServerProblemItem| {
+        problem.is_kind(MEMBER_FAILED) || problem.is_kind(MEMBER_MISSING)
+    };
     let stands_for_cause = |problem: &&ServerProblemItem| match &facts.local.hold {
         Some((HoldReason::SourceAway, held)) if problem.is_kind(DOCKER_AWAY) => {
             held.source_kind().is_workload && facts.local.owners.iter().any(|owner| owner.here)
@@ -318,10 +321,10 @@ fn raised_cause<'a>(
         Some((HoldReason::SourceAway, held)) if !held.source_kind().is_workload => {
             problem.can_be_headline() && facts.local.held_group.as_ref() == Some(&problem.subject)
         }
-        Some((HoldReason::MemberDown, owner)) if problem.is_kind(MEMBER_FAILED) => {
+        Some((HoldReason::MemberDown, owner)) if is_about_member(problem) => {
             problem.subject == owner.host
         }
-        _ if problem.is_kind(MEMBER_FAILED) && *cause == AnswerCause::MemberAway => facts
+        _ if is_about_member(problem) && *cause == AnswerCause::MemberAway => facts
             .missing
             .former_owner
             .as_ref()

@@ -12,8 +12,8 @@ use serde::{Deserialize, Serialize};
 pub use self::cause::AnswerCause;
 use self::problem::ServerProblemItem;
 pub use self::words::{
-    ClientNameOrigin, ExplanationStepResult, ListedContainerState, NameChangeKind, PoolTargetState,
-    PublicationState, RecordState, ServerState, UnservedRecordReason,
+    ClientNameOrigin, ExplanationStepResult, NameChangeKind, PoolTargetState, PublicationState,
+    RecordState, ServerState, ServiceState, UnservedRecordReason,
 };
 
 /// The explanation of a query's answer, as returned by the API and `portolan explain`.

@@ -25,6 +25,7 @@ pub mod items;
 pub mod list;
 pub mod records;
 pub mod scan;
+pub mod services;
 pub mod sources;
 pub mod status;
 pub mod text;

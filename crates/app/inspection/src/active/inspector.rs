@@ -28,7 +28,7 @@ impl RecordSourceInfo {
         self.layers.contains(&layer)
     }
 
-    /// Returns its engines, for the Containers page. Other sources have none.
+    /// Returns its engines, for the list of services. Other sources have none.
     pub(crate) fn engines(&self) -> &[ContainerEngineHandle] {
         self.inspector
             .get::<ContainerEngines>()

@@ -205,11 +205,10 @@ impl QueryFacts {
                 ago,
                 is_member_unreachable,
             } = former;
-            let had = format!(
-                "{} had this name until {} ago",
-                capitalize(&owner.phrase()),
-                age(*ago)
-            );
+            let mut had = format!("{} had this name", capitalize(&owner.phrase()));
+            if let Some(ago) = ago {
+                had = format!("{had} until {} ago", age(*ago));
+            }
             return Some(if *is_member_unreachable {
                 let text = format!("{had}, and {} is unreachable.", owner.host);
                 found(AnswerCause::MemberAway, text)

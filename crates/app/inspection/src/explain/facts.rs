@@ -1,5 +1,6 @@
 //! The facts that are gathered about a query in order to explain its answer.
 
+mod absent;
 pub mod collect;
 mod inventory;
 mod kubernetes;
@@ -396,8 +397,8 @@ pub(crate) struct LeftOutFacts {
 pub(crate) struct FormerNameSource {
     /// The container, file or other source.
     pub(crate) owner: RecordProvenance,
-    /// The time since the name was removed.
-    pub(crate) ago: Duration,
+    /// The time since the name was removed, unless that was before this server started.
+    pub(crate) ago: Option<Duration>,
     /// Whether the cluster member that hosts the source is unreachable.
     pub(crate) is_member_unreachable: bool,
 }

@@ -93,6 +93,15 @@ impl RecordProvenance {
         (self.source_kind().phrase)(&details)
     }
 
+    /// Describes the source without its host and without an article, as in `container web`.
+    pub fn what(&self) -> String {
+        let without_host = Self {
+            here: true,
+            ..self.clone()
+        };
+        without_host.short().trim_prefix("the ").to_owned()
+    }
+
     /// Describes the record's source, leaving out the host of a container or service.
     pub fn short(&self) -> String {
         let kind = self.source_kind();

@@ -144,11 +144,11 @@ pub enum PoolTargetState {
     Other(String),
 }
 
-/// The state of a container in the list of containers.
+/// The state of an item in the list of services.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum ListedContainerState {
-    /// The container is running.
+pub enum ServiceState {
+    /// It runs, or its source knows nothing to the contrary.
     Running,
     /// Its last known records are served.
     Held,
@@ -156,13 +156,21 @@ pub enum ListedContainerState {
     Waiting,
     /// Its health check fails.
     Unhealthy,
-    /// The container is paused.
+    /// It is paused.
     Paused,
-    /// The container is restarting.
+    /// It is restarting.
     Restarting,
-    /// The container has stopped.
+    /// It has failed, and is not restarted.
+    Crashed,
+    /// It has stopped.
     Stopped,
-    /// Its engine has not reported its state.
+    /// A rule gives it no name, which is no fault.
+    LeftOut,
+    /// Its host is absent from the cluster.
+    Absent,
+    /// Its host is absent, and is marked as often off.
+    Off,
+    /// Its source has not reported its state.
     Unknown,
     /// A word that this release does not know.
     #[serde(untagged)]
@@ -249,7 +257,7 @@ macro_rules! display_as_word {
 display_as_word!(
     PublicationState,
     ClientNameOrigin,
-    ListedContainerState,
+    ServiceState,
     PoolTargetState,
     ServerState,
     NameChangeKind,
@@ -296,8 +304,8 @@ mod tests {
         check_words("healthy degraded starting stopping", ServerState::Other);
         check_words("unknown up down off", PoolTargetState::Other);
         check_words(
-            "running held waiting unhealthy paused restarting stopped unknown",
-            ListedContainerState::Other,
+            "running held waiting unhealthy paused restarting crashed stopped left_out absent off unknown",
+            ServiceState::Other,
         );
         check_words(
             "configuration settings container local_ptr host same_mac upstream_ptr",

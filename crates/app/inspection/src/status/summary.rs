@@ -152,6 +152,9 @@ pub struct ServerStatusOverview {
 /// The status headline of a server that has no local names to serve yet.
 pub const NO_NAMES: &str = "No names yet.";
 
+/// The status headline of a server without problems.
+pub const ALL_IS_WELL: &str = "All is well.";
+
 impl ServerStatus {
     /// Removes the texts that can name devices, sites and hosts. The state and the counts stay.
     pub fn keep_only_counts(&mut self) {
@@ -317,7 +320,7 @@ impl ServerStatusOverview {
                 self.summary(),
             ),
             None if self.lacks_names() => (NO_NAMES.to_owned(), self.how_to_add_names()),
-            None => ("All is well.".to_owned(), self.summary()),
+            None => (ALL_IS_WELL.to_owned(), self.summary()),
         }
     }
 

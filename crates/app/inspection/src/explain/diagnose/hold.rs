@@ -38,8 +38,8 @@ pub(super) fn describe(reason: HoldReason, owner: &RecordProvenance) -> String {
     if reason != HoldReason::MemberDown {
         return cause;
     }
-    let minutes = HOLD_LIMIT.as_secs() / 60;
-    format!("{cause} Its last names are held for at most {minutes} minutes.")
+    let days = HOLD_LIMIT.as_secs() / 86_400;
+    format!("{cause} Its last names are held while the host is up, for at most {days} days.")
 }
 
 /// Returns the advice for a hold that lasts too long.

@@ -442,7 +442,7 @@ fn former_owners_unreachable_sources_and_typos_are_explained() {
         missing: MissingNameFacts {
             former_owner: Some(FormerNameSource {
                 owner,
-                ago: Duration::from_mins(5),
+                ago: Some(Duration::from_mins(5)),
                 is_member_unreachable,
             }),
             ..MissingNameFacts::default()

@@ -16,7 +16,7 @@ use super::{
     CacheEntryFacts, ClientQueryOutcome, ConfigDirectiveRef, DecidingDirective, FormerNameSource,
     ForwardingFacts, LeftOutFacts, LocalNameFacts, LocalRecordPresence, MissingNameFacts,
     QueryFacts, RoutingFacts, UnservedNameReason, UnservedNameSource, UpstreamFacts, ZoneFacts,
-    inventory, kubernetes, left_out, precedence, split, zones,
+    absent, inventory, kubernetes, left_out, precedence, split, zones,
 };
 use crate::active::ActiveConfigSnapshot;
 use crate::active::block::ActiveServerBlock;
@@ -739,10 +739,13 @@ impl QueryFactCollector<'_> {
                 let source = &entry.change.source;
                 FormerNameSource {
                     owner: owner(source, self.host),
-                    ago: elapsed_since(entry.time),
+                    ago: Some(elapsed_since(entry.time)),
                     is_member_unreachable: is_member_unreachable(self.view, source),
                 }
             });
+        if facts.former_owner.is_none() {
+            facts.former_owner = absent::former_owner(self.view, &name, self.host).await;
+        }
         let similar = scan::run(move || similar_names(&name, &listing));
         if let Ok((names, has_siblings)) = similar.await {
             facts.similar = names;
