@@ -112,6 +112,9 @@ impl MemberReporter {
                 facts: &report.facts,
             })
         });
+        for member in others.clone().chain([own]) {
+            self.requests.set_role(member.name, member.facts.role());
+        }
         let found = others
             .flat_map(|other| differences::between(own, other))
             .collect();

@@ -4,12 +4,11 @@
 //! current on a `schedule`, and `problems` merges their problems. `differences` compares two reports,
 //! `reachability` probes the DNS port of the others, `confirm` asks for the effect of a change, and
 //! `serving` decides whether this host should get the queries. `sightings` shares what is known of devices,
-//! `containers` asks for the details of containers, and `forget` removes an absent host.
+//! `services` asks for the details of services, and `forget` removes an absent host.
 
 #![forbid(unsafe_code)]
 
 mod confirm;
-mod containers;
 mod differences;
 mod exchange;
 mod forget;
@@ -20,6 +19,7 @@ mod report;
 mod reporter;
 mod requests;
 mod schedule;
+mod services;
 mod serving;
 mod sightings;
 mod store;
@@ -31,11 +31,11 @@ use portolan_runtime::Tasks;
 use portolan_state::MemberRequest;
 
 pub use self::confirm::{ChangedSetting, unreachable_member};
-pub use self::containers::ContainerReplies;
 pub use self::report::{BlockingPlugin, BlockingReport, ListReport};
 pub use self::reporter::MemberReporter;
 pub use self::requests::{MEMBER_TRAVEL_TIME, unreached_members};
 pub use self::schedule::{MemberRevisions, RequestSchedule};
+pub use self::services::ContainerReplies;
 pub use self::store::MemberReports;
 
 impl MemberReporter {
@@ -50,9 +50,9 @@ impl MemberReporter {
         self.answer_members(sightings::TOPIC, async |reporter, _| {
             Ok(reporter.answer_sightings())
         });
-        self.answer_members(containers::TOPIC, async |reporter, _| {
-            let engines = match reporter.view.ensure_room_for_containers().await {
-                Ok(()) => reporter.view.ask_engines().await,
+        self.answer_members(services::TOPIC, async |reporter, _| {
+            let engines = match reporter.view.ensure_room_for_services().await {
+                Ok(()) => reporter.view.describe_for_member().await,
                 Err(_) => vec![EngineContainers::default()],
             };
             Ok(report::json(&engines).into_bytes())

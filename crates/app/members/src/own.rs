@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::net::{SocketAddr, UdpSocket};
 use std::sync::atomic::Ordering;
 
-use portolan_cluster::{MEMBER_ABSENT, MemberState};
+use portolan_cluster::{MEMBER_ABSENT, MEMBER_MISSING, MEMBER_OFF, MemberState};
 use portolan_household::SettingKind;
 use portolan_inspection::ActiveConfigSnapshot;
 use portolan_inspection::status::problems;
@@ -29,7 +29,12 @@ impl MemberReporter {
         let number = self.reports.next_number.fetch_add(1, Ordering::Relaxed);
         let mut problems = problems::own(self.view.redact);
         // Each member has its own list of hosts, and a restart would make all of them send new reports.
-        problems.retain(|problem| problem.item.code != MEMBER_ABSENT.code);
+        let is_about_absence = |problem: &DetailedProblem| {
+            [MEMBER_ABSENT, MEMBER_MISSING, MEMBER_OFF]
+                .into_iter()
+                .any(|kind| problem.item.is_kind(kind))
+        };
+        problems.retain(|problem| !is_about_absence(problem));
         // Each member finds the other differences by itself, but none can test its own firewall.
         let unreachable = self
             .reports

@@ -1,8 +1,11 @@
 //! Merges the problems of all members into one list.
 
+use portolan_cluster::MEMBER_FAILED;
+use portolan_household::host::often_off_hosts;
 use portolan_inspection::status::problems::{own, problem_item};
 use portolan_inspection::text::join_abridged;
 use portolan_inspection::{MAX_NAMED_MEMBERS, ServerProblemItem};
+use portolan_runtime::clock::now;
 
 use crate::reachability::DNS_UNREACHABLE;
 use crate::report::MemberReport;
@@ -35,15 +38,15 @@ impl MemberReporter {
             .iter()
             .map(|(_, report)| report.omitted_problems)
             .fold(0, usize::saturating_add);
-        (
-            merge(
-                &self.view.host(),
-                own.chain(differences).collect(),
-                &reports,
-                is_authorized,
-            ),
-            omitted,
-        )
+        let own = own.chain(differences).collect();
+        let mut all = merge(&self.view.host(), own, &reports, is_authorized);
+
+        // A member without the settings does not know which hosts are often off.
+        let often_off = often_off_hosts(&self.view.settings.snapshot(), now());
+        all.retain(|problem| {
+            !problem.is_kind(MEMBER_FAILED) || !often_off.contains(&problem.subject)
+        });
+        (all, omitted)
     }
 }
 

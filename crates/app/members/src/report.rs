@@ -7,7 +7,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use portolan_inspection::status::problems::DetailedProblem;
 use portolan_runtime::BoxFuture;
-use portolan_state::MAX_REQUEST_BYTES;
+use portolan_state::{MAX_REQUEST_BYTES, MemberRole};
 use serde::{Deserialize, Serialize};
 
 /// A plugin that blocks names, which the members compare.
@@ -107,6 +107,16 @@ pub(crate) const DNS_PORT: u16 = 53;
 
 /// The maximum number of reported problems with the same code.
 const MAX_PER_CODE: usize = 3;
+
+impl MemberFacts {
+    pub(crate) fn role(&self) -> MemberRole {
+        if self.is_resolver {
+            MemberRole::DnsHost
+        } else {
+            MemberRole::Supplier
+        }
+    }
+}
 
 impl MemberReport {
     /// Returns a report with as many of `problems` as fit. They must be ordered by severity.

@@ -6,8 +6,8 @@ use portolan_inspection::ServerView;
 use portolan_runtime::readiness::Readiness;
 use portolan_state::MemberRequests;
 
-use crate::containers::ContainerReplies;
 use crate::report::BlockingPlugin;
+use crate::services::ContainerReplies;
 use crate::store::MemberReports;
 
 /// The reporter that tells the other members about this one, and keeps what they tell.

@@ -1,9 +1,10 @@
-//! Asks the other members for the details of their containers.
+//! Asks the other members for what the record table does not tell about their services.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use portolan_inspection::containers::{ContainerList, EngineContainers, LeftOutSummary};
+use portolan_inspection::containers::EngineContainers;
+use portolan_inspection::services::ServiceList;
 use portolan_runtime::clock::now;
 use portolan_state::MemberReplies;
 use tokio::sync::Mutex;
@@ -23,34 +24,18 @@ const REPLY_TIMEOUT: Duration = Duration::from_millis(900);
 pub struct ContainerReplies(Mutex<Option<(Instant, MemberReplies)>>);
 
 impl MemberReporter {
-    /// Returns the containers and the sites of all members that match `search`.
-    pub async fn containers(&self, search: &str, is_authorized: bool) -> ContainerList {
+    /// Returns the services of all members.
+    pub async fn services(&self, is_authorized: bool) -> ServiceList {
         let mut notes = Vec::new();
-        let mut left_out = Vec::new();
-        let mut items = self
-            .view
-            .containers(
-                self.ask_all_engines(&mut notes, &mut left_out, is_authorized),
-                is_authorized,
-            )
-            .await;
-        items.retain(|item| item.matches(search));
-        let mut sites = self.view.sites(left_out, is_authorized).await;
-        sites.retain(|site| site.matches(search));
-        ContainerList {
-            items,
-            sites,
-            notes,
-            next: None,
-        }
+        let engines = self.ask_all_engines(&mut notes, is_authorized);
+        let list = self.view.services(engines, is_authorized).await;
+        ServiceList { notes, ..list }
     }
 
-    /// Asks the engines of all members, and adds `notes` about the names that may be missing. Adds the sites
-    /// that other members leave out to `left_out`.
+    /// Asks the engines of all members, and adds `notes` about the names that may be missing.
     async fn ask_all_engines(
         &self,
         notes: &mut Vec<String>,
-        left_out: &mut Vec<LeftOutSummary>,
         is_authorized: bool,
     ) -> Vec<EngineContainers> {
         let (mut engines, others) =
@@ -60,20 +45,26 @@ impl MemberReporter {
                 .unwrap_or_else(|_| vec![EngineContainers::default()]);
             let member = &reply.member.name;
             for mut engine in of_member {
-                let sites = engine.left_out_sites.drain(..);
-                left_out.extend(sites.map(|site| site.of_member(member)));
                 // The records of a member do not say which of its engines they come from.
                 engine.host.clone_from(member);
                 engines.push(engine);
             }
         }
         let note_prefix = |hosts: &str| format!("Only the records of {hosts} are known");
+        let members = self.view.clusters.members();
+        let is_served = |name: &str| {
+            members
+                .iter()
+                .any(|member| member.name == name && member.served)
+        };
         // After a restart, the former process of a member is among the failures.
         let failures = others
             .failures
             .iter()
             .map(|failure| (&*failure.member.name, &failure.reason))
-            .filter(|(name, _)| engines.iter().all(|engine| engine.host != *name));
+            .filter(|(name, _)| {
+                is_served(name) && engines.iter().all(|engine| engine.host != *name)
+            });
         notes.extend(describe_failures(failures, note_prefix));
         let silent: BTreeSet<_> = engines
             .iter()
