@@ -39,7 +39,8 @@ pub(super) fn measure(build: &PortolanBuild, options: &Options) -> anyhow::Resul
     let title = format!("milliseconds for a page with {count} containers");
     let mut table = Table::new(&title, "page | after a change | again");
     for path in [
-        "/containers",
+        "/services",
+        "/api/v1/services?limit=200",
         "/api/v1/containers",
         "/api/v1/records?limit=1000",
     ] {

@@ -194,7 +194,7 @@ if (parts.includes("state")) {
     refresh();
   });
   setInterval(refresh, hasLiveChart ? 5400 : 30000);
-} else if (parts.includes("entries") || parts.includes("containers")) {
+} else if (parts.includes("entries") || parts.includes("services")) {
   const follow = () => setTimeout(() => refresh().then(follow), 2000);
   follow();
 } else if (document.querySelector(".paused")) {

@@ -12,6 +12,7 @@ use portolan_config::{ConsoleEndpoint, ValidatedConfig};
 use portolan_corefile::position::Located;
 use portolan_forward::{AllowFrom, AllowedClients, NeighborNetworks};
 use portolan_host_network::interfaces;
+use portolan_inspection::ActiveConfig;
 use portolan_proto::Name;
 use portolan_server::Server;
 use portolan_state::SharedSettings;
@@ -110,8 +111,8 @@ impl ConsoleAccess {
     }
 
     /// Returns the access policy for the admin endpoints. The local names in `server` are accepted
-    /// as host names if they point to this host.
-    pub fn policy(&self, server: &Arc<Server>) -> AdminAccessPolicy {
+    /// as host names if they point to this host, or are the sites of a proxy that may be in front of it.
+    pub fn policy(&self, server: &Arc<Server>, config: ActiveConfig) -> AdminAccessPolicy {
         let networks = self.clone();
         let names = self.clone();
         let acls = self.clone();
@@ -126,8 +127,10 @@ impl ConsoleAccess {
             networks: Arc::new(move |client| networks.rules.load().clients.contains(client)),
             is_restricted: Arc::new(move |client| acls.rules.load().restricts(client)),
             names: Arc::new(move |name| {
-                name.parse::<Name>()
-                    .is_ok_and(|name| names.rules.load().is_own_host_name(&name, &server))
+                name.parse::<Name>().is_ok_and(|name| {
+                    names.rules.load().is_own_host_name(&name, &server)
+                        || config.load().has_site(&name, &server.table().load())
+                })
             }),
             credentials: self.accounts.credentials().clone(),
         }

@@ -25,6 +25,7 @@ use crate::access::ConsoleAccess;
 use crate::editor::zone::RecordStores;
 use crate::flush::ActiveCaches;
 use crate::household;
+use crate::services::RecentServices;
 
 /// The context of every handler of a page or an API route. Clones share their state.
 #[derive(Clone)]
@@ -46,6 +47,8 @@ pub struct ConsoleHandles {
     pub records: RecordList,
     /// The list of devices.
     pub devices: DeviceList,
+    /// The latest list of services, for the pages.
+    pub services: RecentServices,
     /// The running server.
     pub view: Arc<ServerView>,
     /// The access rules, which include the password.

@@ -25,6 +25,7 @@ mod openapi;
 pub mod page;
 pub mod parameters;
 pub mod routes;
+mod services;
 
 pub use self::access::ConsoleAccess;
 pub use self::console::notices::PendingNotices;
@@ -39,4 +40,7 @@ pub use self::openapi::Operation;
 pub use self::page::view::{OverviewSection, PageLink};
 pub use self::routes::dismiss::DismissalReport;
 pub use self::routes::members::answer_members;
+pub use self::routes::often_off::HostMarkReport;
+pub use self::routes::services::ServicePage;
 pub use self::routes::wan::{wan_page_route, wan_raw_route};
+pub use self::services::RecentServices;

@@ -11,7 +11,8 @@ pub mod view;
 
 use askama::Template;
 use portolan_admin::url::link;
-use portolan_inspection::status::summary::NO_NAMES;
+use portolan_inspection::services::ServiceCounts;
+use portolan_inspection::status::summary::{ALL_IS_WELL, NO_NAMES};
 use portolan_inspection::status::traffic::ChartSample;
 use portolan_inspection::text::count;
 use portolan_inspection::{ListPage, RecordItem, ServerProblemItem, ServerStatus};
@@ -45,8 +46,10 @@ pub(crate) const HOME_SCREEN_ICON: &[u8] = include_bytes!("../assets/apple-touch
 /// The data that the console's home page shows in addition to the server status.
 #[derive(Default)]
 pub(crate) struct HomePageData {
-    /// The numbers of named containers and of hosts, if the server has an engine or a cluster.
-    pub(crate) containers: Option<(usize, usize)>,
+    /// The numbers of services and hosts, if there can be services.
+    pub(crate) services: Option<ServiceCounts>,
+    /// The absent hosts that the reader may want to mark as often off.
+    pub(crate) markable_hosts: Vec<String>,
     /// The HTML that a plugin puts below the state of the server.
     pub(crate) lead: Option<String>,
     /// A plugin's account of past queries.
@@ -80,7 +83,8 @@ struct HomePage<'a> {
     frame: PageLayout,
     /// The headline with the server's state.
     headline: PageHeadline,
-    containers: Option<(usize, usize)>,
+    services: Option<ServiceCounts>,
+    markable_hosts: &'a [String],
     lead: &'a str,
     /// Whether a login shows more.
     has_private_parts: bool,
@@ -132,13 +136,23 @@ pub(crate) fn home_page(frame: PageLayout, status: &ServerStatus, home: &HomePag
     let (malfunctions, infos) = others
         .into_iter()
         .partition(|problem| problem.is_malfunction());
+    let needing_look = home.services.map_or(0, |counts| counts.needing_look);
+    let title = match (&*status.title, needing_look) {
+        (ALL_IS_WELL, 1) => "DNS works, but 1 service needs a look.".to_owned(),
+        (ALL_IS_WELL, 2..) => format!(
+            "DNS works, but {} need a look.",
+            count(needing_look, "service")
+        ),
+        (title, _) => title.to_owned(),
+    };
     render(&HomePage {
         frame: PageLayout {
-            has_problem: status.has_malfunctions(),
-            ..frame.with_title(&status.title)
+            has_problem: status.has_malfunctions() || needing_look > 0,
+            ..frame.with_title(&title)
         },
-        headline: PageHeadline::new(&status.title, &status.text, remedy),
-        containers: home.containers,
+        headline: PageHeadline::new(&title, &status.text, remedy),
+        services: home.services,
+        markable_hosts: &home.markable_hosts,
         lead: home.lead.as_deref().unwrap_or_default(),
         has_private_parts: home.lead.is_some() || history.is_some(),
         malfunctions,

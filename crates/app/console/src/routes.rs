@@ -10,9 +10,11 @@ mod editor;
 mod events;
 mod login;
 pub(crate) mod members;
+pub(crate) mod often_off;
 mod operations;
 mod pages;
 pub(crate) mod password;
+pub(crate) mod services;
 mod tokens;
 pub(crate) mod wan;
 
@@ -23,13 +25,15 @@ use self::api::{api_routes, flush_route, serving_route};
 use self::api_page::api_page;
 use self::backup::backup_routes;
 use self::clients::{client_page, clients_page};
-use self::containers::container_routes;
+use self::containers::container_route;
 use self::dismiss::dismissal_routes;
 use self::editor::editor_routes;
 use self::login::login_routes;
 use self::members::{forget_route, members_page};
+use self::often_off::often_off_routes;
 pub use self::pages::show_home;
 use self::pages::{show_explain, show_records};
+use self::services::service_routes;
 use self::tokens::token_routes;
 use crate::Console;
 use crate::page::{HEALTHY_ICON, HOME_SCREEN_ICON, SCRIPT, STYLE, UNHEALTHY_ICON};
@@ -39,11 +43,13 @@ pub fn all_routes(console: &Console) -> Vec<AdminRoute> {
     let mut routes = page_routes(console);
     routes.extend(api_routes(console));
     routes.extend([
+        container_route(console),
         flush_route(console),
         forget_route(console),
         serving_route(console),
     ]);
-    routes.extend(container_routes(console));
+    routes.extend(service_routes(console));
+    routes.extend(often_off_routes(console));
     routes.extend(login_routes(console));
     routes.extend(token_routes(console));
     routes.extend(backup_routes(console));

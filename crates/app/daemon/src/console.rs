@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use portolan_backup::{Backups, unfinished_restore};
 use portolan_console::editor::RecordStores;
-use portolan_console::{Console, ConsoleHandles, PendingNotices, PluginRegistry, answer_members};
+use portolan_console::{
+    Console, ConsoleHandles, PendingNotices, PluginRegistry, RecentServices, answer_members,
+};
 use portolan_inspection::clients::devices::DeviceList;
 use portolan_inspection::explain::Explainer;
 use portolan_inspection::records::{OpenListings, RecordList, unreachable};
@@ -107,6 +109,7 @@ pub(crate) fn start(
         },
         view,
         access: services.access.clone(),
+        services: RecentServices::default(),
         notices: PendingNotices::default(),
         plugins: plugins.pages,
         caches: services.caches.clone(),

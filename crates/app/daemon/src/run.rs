@@ -243,7 +243,9 @@ impl Supervisor {
             metrics: metrics.clone(),
             readiness: readiness.clone(),
             routes: crate::admin::routes(&services, metrics, &readiness, &reload_sender),
-            access_policy: services.access.policy(&services.server),
+            access_policy: services
+                .access
+                .policy(&services.server, services.active_config.clone()),
         };
         let mut admin = AdminServer::bind(admin_services, &[])?;
         let container_ports = ContainerPorts::restore(&services.state_directory, &mut admin);

@@ -16,9 +16,9 @@ const OVERVIEW: PageLink = PageLink {
     icon: "M12 2l2.5 7.5L22 12l-7.5 2.5L12 22l-2.5-7.5L2 12l7.5-2.5z",
 };
 
-const CONTAINERS: PageLink = PageLink {
-    page: "containers",
-    label: "Containers",
+const SERVICES: PageLink = PageLink {
+    page: "services",
+    label: "Services",
     icon: "M2 6h20v12H2zM7 9v6M12 9v6M17 9v6",
 };
 
@@ -45,16 +45,14 @@ impl Console {
             .filter_map(|plugin| plugin.link())
             .collect();
         of_plugins.sort_by_key(|link| link.label);
-        let has_containers = self.view.active_config.load().has_docker()
-            || self.members.requests.local_member().is_some();
-        let containers = has_containers.then_some(CONTAINERS);
+        let services = self.has_services().then_some(SERVICES);
         let mut frame = PageLayout {
             host: self.view.host(),
             address: self.view.configured_address(),
             rights: PageRights::of(request),
             links: [
                 &[OVERVIEW],
-                containers.as_slice(),
+                services.as_slice(),
                 &[CLIENTS],
                 &*of_plugins,
                 &[RECORDS],
@@ -77,6 +75,12 @@ impl Console {
             .filter_map(|plugin| plugin.banners(self, &frame))
             .collect();
         frame
+    }
+
+    /// Returns whether this server or another member may have items for the list of services.
+    pub(crate) fn has_services(&self) -> bool {
+        self.view.active_config.load().has_services()
+            || self.members.requests.local_member().is_some()
     }
 
     /// Responds with a page that says why a request has failed.

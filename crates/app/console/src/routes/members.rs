@@ -23,6 +23,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Mutex;
 
+use super::often_off::markable_hosts;
 use crate::Console;
 use crate::page::layout::PageLayout;
 use crate::page::render;
@@ -35,6 +36,7 @@ struct MembersPage {
     own: MemberActivity,
     rows: Vec<MemberLine>,
     problems: Vec<ServerProblemItem>,
+    markable_hosts: Vec<String>,
     not_reporting: Vec<String>,
 }
 
@@ -187,6 +189,7 @@ pub(crate) async fn members_page(console: &Console, request: &AdminRequest) -> A
             )
         },
         rows,
+        markable_hosts: markable_hosts(console),
         not_reporting: console.members.reports.not_reporting(),
     }))
 }

@@ -14,6 +14,8 @@ use portolan_inspection::{
 use serde_json::json;
 
 use super::containers::ContainerSearch;
+use super::often_off::{HostMarkReport, HostParameters};
+use super::services::{ServicePage, ServiceSearch};
 use super::wan::WanReport;
 use crate::console::Console;
 use crate::openapi::Operation;
@@ -28,6 +30,9 @@ fn built_in() -> Vec<Operation> {
             .parameters::<ExplainParameters>(),
         Operation::list::<RecordItem>("/records", "The local records by name, forward names first")
             .parameters::<RecordParameters>(),
+        Operation::new::<ServicePage>("get", "/services", "The services of all members")
+            .parameters::<ServiceSearch>()
+            .paginated(),
         Operation::new::<ContainerList>("get", "/containers", "The containers of all members")
             .parameters::<ContainerSearch>()
             .paginated_on_request(),
@@ -75,6 +80,16 @@ fn built_in() -> Vec<Operation> {
             "The names that were added or removed most recently",
         ),
         Operation::list::<MemberStatus>("/members", "The members of the cluster"),
+        Operation::new::<HostMarkReport>(
+            "post",
+            "/members/often-off",
+            "Marks a host whose absence is no alarm",
+        )
+        .parameters::<HostParameters>()
+        .authorized(),
+        Operation::new::<HostMarkReport>("post", "/members/always-on", "Removes that mark")
+            .parameters::<HostParameters>()
+            .authorized(),
         Operation::list::<RecordSourceItem>("/sources", "The sources of names"),
         Operation::list::<ClientItem>("/clients", "The clients of this server")
             .parameters::<ClientSearch>()

@@ -12,6 +12,7 @@ use portolan_inspection::explain::facts::zones;
 use portolan_inspection::explain::query::ExplainClientParam;
 use portolan_inspection::items::kinds::AUTHOR;
 use portolan_inspection::records::owner::owner;
+use portolan_inspection::services::ServiceCounts;
 use portolan_inspection::status::members::{is_member_unreachable, withdrawn};
 use portolan_inspection::status::traffic::CHART_SPAN;
 use portolan_inspection::status::upstreams::{describe_state, zones_by_upstream};
@@ -26,6 +27,7 @@ use portolan_table::{NameCounts, RecordSourceGroup};
 
 use super::api::{explanation, status_with_details};
 use super::editor::form::{RecordEditor, is_editable};
+use super::often_off::markable_hosts;
 use crate::page::chart::ChartMarker;
 use crate::page::explain::explain_page;
 use crate::page::view::{NameChangeLine, UpstreamStatusLine};
@@ -51,11 +53,8 @@ pub async fn show_home(console: &Console, request: &AdminRequest) -> AdminRespon
         .change_log()
         .last_matching(MAX_MARKERS, is_forward_name);
     let mut home = HomePageData {
-        containers: if status.docker.is_some() || status.members.is_some() {
-            console.view.count_containers_and_hosts().await
-        } else {
-            None
-        },
+        services: count_services(console, request).await,
+        markable_hosts: markable_hosts(console),
         lead: console
             .plugins
             .overview
@@ -94,6 +93,16 @@ pub async fn show_home(console: &Console, request: &AdminRequest) -> AdminRespon
     }
     home.changes = change_lines(console, &changes, &status.host);
     AdminResponse::Page(home_page(frame, &status, &home))
+}
+
+/// Counts the services, unless there can be none, or their list does not fit into the memory.
+async fn count_services(console: &Console, request: &AdminRequest) -> Option<ServiceCounts> {
+    if !console.has_services() {
+        return None;
+    }
+    let is_authorized = request.identity.author().is_some();
+    let list = console.services.get(console, is_authorized).await.ok()?;
+    Some(list.counts)
 }
 
 /// Describes the first of `changes`, with one line for all names that a container gains or loses.
