@@ -20,6 +20,7 @@ mod record;
 mod records;
 mod reload;
 mod restore;
+mod services;
 mod status;
 mod token;
 mod top;
@@ -81,6 +82,8 @@ enum Command {
     Records(records::RecordsArgs),
     /// Change custom records or those of a zone that has `dynupdate`, or export such a zone
     Record(record::RecordArgs),
+    /// List the containers, sites and other services of all members, those that need a look first
+    Services(services::ServicesArgs),
     /// List the containers of all members with their names, or say why they have none
     Containers(containers::ContainersArgs),
     /// List the clients that have sent queries, with their names and addresses
@@ -231,6 +234,7 @@ impl Cli {
             Command::Explain(args) => finish(explain::run(options, args)),
             Command::Records(args) => finish(records::run(options, args)),
             Command::Record(args) => finish(record::run(options, args)),
+            Command::Services(args) => report(services::run(options, args)),
             Command::Containers(args) => finish(containers::run(options, args)),
             Command::Clients(args) => report(clients::run(options, args)),
             Command::Password(args) => report(password::run(options, args)),

@@ -12,6 +12,7 @@ const HEADINGS: [(CommandGroup, &str); 3] = [
 const EXAMPLES: &[(CommandGroup, &str)] = &[
     (CommandGroup::Inspect, "status"),
     (CommandGroup::Inspect, "explain web.home.arpa"),
+    (CommandGroup::Inspect, "services"),
     (CommandGroup::Inspect, "containers"),
     (CommandGroup::Inspect, "records --json"),
     (CommandGroup::Inspect, "clients"),

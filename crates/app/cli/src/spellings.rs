@@ -7,7 +7,8 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 use crate::plugin::PluginDefinition;
 
 /// The built-in commands that print a list.
-const LISTING_COMMANDS: [&str; 6] = [
+const LISTING_COMMANDS: [&str; 7] = [
+    "services",
     "records",
     "clients",
     "containers",

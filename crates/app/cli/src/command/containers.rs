@@ -141,7 +141,7 @@ fn describe_left_out(site: &SiteItem) -> Option<String> {
         "{} on {} is the {}. {}",
         site.name,
         site.owner.host,
-        site.place(),
+        site.owner.what(),
         site.reason.as_ref()?
     ))
 }

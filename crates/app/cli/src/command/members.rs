@@ -1,14 +1,15 @@
-//! `portolan members`: lists the members of the cluster, or forgets one.
+//! `portolan members`: lists the members of the cluster, or forgets or marks one.
 
 use anyhow::Context as _;
 use portolan_admin::RouteMethod;
 use portolan_admin::url::escaped;
 use portolan_cluster::{MemberState, MemberStatus};
+use portolan_console::HostMarkReport;
 use portolan_daemon::ServerOptions;
 use portolan_telemetry::log;
 
 use crate::admin_client::AdminApiAddress;
-use crate::api::parse_response;
+use crate::api::{parse_response, show_lines};
 use crate::show::columns::table;
 use crate::show::show_member_problems;
 use crate::terminal::print;
@@ -35,16 +36,41 @@ enum MembersAction {
         /// Name of the absent host
         name: String,
     },
+    /// Mark a host whose absence is no alarm, such as a desktop, on all members
+    OftenOff {
+        /// Name of the host
+        name: String,
+    },
+    /// Remove that mark, so that the members warn while the host is absent
+    AlwaysOn {
+        /// Name of the host
+        name: String,
+    },
 }
 
 /// Runs `portolan members`.
 pub(super) fn run(options: &ServerOptions, args: &ClusterMembersArgs) -> anyhow::Result<()> {
     let server = AdminApiAddress::find(options, args.at.as_deref())?;
-    if let Some(MembersAction::Forget { name }) = &args.action {
-        let path = format!("/members/forget?name={}", escaped(name));
-        print(server.request(RouteMethod::Post, &path)?.trim_end());
-        return Ok(());
+    match &args.action {
+        None => list(&server, args),
+        Some(MembersAction::Forget { name }) => {
+            let path = format!("/members/forget?name={}", escaped(name));
+            print(server.request(RouteMethod::Post, &path)?.trim_end());
+            Ok(())
+        }
+        Some(MembersAction::OftenOff { name }) => mark(&server, "often-off", name),
+        Some(MembersAction::AlwaysOn { name }) => mark(&server, "always-on", name),
     }
+}
+
+fn mark(server: &AdminApiAddress, mark: &str, name: &str) -> anyhow::Result<()> {
+    let path = format!("/api/v1/members/{mark}?name={}", escaped(name));
+    let report: HostMarkReport = parse_response(&server.request(RouteMethod::Post, &path)?)?;
+    show_lines(&[report.text]);
+    Ok(())
+}
+
+fn list(server: &AdminApiAddress, args: &ClusterMembersArgs) -> anyhow::Result<()> {
     let path = if args.json {
         "/members"
     } else {
