@@ -23,6 +23,7 @@ mod records;
 mod remedies;
 mod routing;
 pub(crate) mod schema;
+mod services;
 mod shipped;
 mod size;
 mod split;

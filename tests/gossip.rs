@@ -3,6 +3,7 @@
 //! Most tests run their nodes on loopback addresses. Tests that cut links give each node its own
 //! network namespace, and need root.
 
+mod absence;
 mod addresses;
 mod admission;
 mod causes;

@@ -37,11 +37,12 @@ const COREFILE: &str = ".:@dns {
 
 const PASSWORD: &str = "correct-horse";
 
-const PAGES: [&str; 10] = [
+const PAGES: [&str; 11] = [
     "/",
     "/records",
     "/record?name=bedroom-camera.home.arpa&type=A",
     "/containers",
+    "/services",
     "/cluster",
     "/block",
     "/queries",

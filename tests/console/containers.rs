@@ -346,7 +346,7 @@ fn a_container_of_compose_is_counted_once_and_leads_with_its_service() -> anyhow
     await_field(&server, "web", "names", &json!(["site.test", "web.test"]))?;
     let (_, page) = http::get(server.ports.health, "/")?;
     ensure!(
-        page.contains(">2 named containers<") && page.contains(">1 host<"),
+        page.contains(">2 services<") && page.contains(">1 host<"),
         "{page}"
     );
     Ok(())

@@ -65,7 +65,7 @@ fn a_site_without_tls_is_explained_and_listed_as_no_fault() -> anyhow::Result<()
         await_output(node, "records --json", "without_tls")?;
         await_output(node, "containers", "It has no TLS, so the name points to")?;
         await_output(node, "status --all", "All is well")?;
-        for page in ["/records", "/containers"] {
+        for page in ["/records", "/services"] {
             let (_, body) = node.get(page)?;
             ensure!(
                 body.contains("has no TLS") && !body.contains("class=\"bad\""),

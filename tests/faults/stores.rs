@@ -9,7 +9,7 @@ use portolan_testkit::wait::eventually;
 
 use super::containers::{ContainerNames, EarlierNames};
 use super::host::Host;
-use super::known_hosts::KnownHosts;
+use super::known_hosts::{HostNames, KnownHosts};
 use super::proxy_facts::ProxyFacts;
 use super::sightings::Sightings;
 use super::sites::ProxySites;
@@ -55,6 +55,7 @@ stores! {
     dynamic_zones => DynamicZones "needs mounts, faketime",
     secondary_zones => SecondaryZones "needs mounts, faketime",
     known_hosts => KnownHosts "needs mounts, faketime",
+    host_names => HostNames "needs mounts, faketime",
     container_names => ContainerNames "needs mounts, faketime",
     earlier_names => EarlierNames "needs mounts, faketime",
     proxy_facts => ProxyFacts "needs mounts, faketime",

@@ -38,7 +38,7 @@ fn an_absent_seed_is_one_problem() -> anyhow::Result<()> {
     cluster.node_mut(2).start()?;
     // A member that starts tries its seed at once.
     cluster.node_mut(1).start()?;
-    await_one_problem(cluster.node(1), "seed_unreachable", "member_absent")
+    await_one_problem(cluster.node(1), "member_missing", "seed_unreachable")
 }
 
 /// Waits until `node` has a problem with each of the two codes, and `status` prints only the first.

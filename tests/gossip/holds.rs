@@ -97,7 +97,7 @@ fn held_names_have_a_short_ttl_yield_to_live_ones_and_are_shown_as_held() -> any
     let explanation: Value = serde_json::from_str(&explanation)?;
     let text = "The answer comes from container name-self on node2. Portolan on node2 cannot be \
                 reached, or has not listed its containers since it restarted. Its last names \
-                are held for at most 5 minutes.";
+                are held while the host is up, for at most 7 days.";
     ensure!(
         explanation["cause"] == "held" && explanation["text"] == text,
         "{explanation:#}"

@@ -27,17 +27,17 @@ fn five_hosts_outlive_restarts_a_power_cut_a_retirement_and_a_late_tunnel() -> a
     }
     await_status(&cluster, &cluster.all(), "All is well.")?;
 
-    // A clean stop is named, and changes no exit code.
+    // A host that is switched off is a warning.
     cluster.node_mut(4).stop()?;
     cluster.network()?.unplug(4)?;
-    await_status(&cluster, &[0, 1, 2, 3], "running, with 1 host absent.")?;
-    eventually(|| command(cluster.node(1), "status --all")?.ensure_code(0))?;
+    await_status(&cluster, &[0, 1, 2, 3], "The host node5 is missing")?;
+    eventually(|| command(cluster.node(1), "status --all")?.ensure_code(4))?;
 
     // The seed stays off after the power cut.
     (0..4).try_for_each(|number| cluster.node_mut(number).kill())?;
     (1..4).try_for_each(|number| cluster.node_mut(number).start())?;
     share_new_name(&mut cluster, &[1, 2, 3], "power-cut")?;
-    await_status(&cluster, &[1, 2, 3], "The host node5 is absent")?;
+    await_status(&cluster, &[1, 2, 3], "The host node5 is missing")?;
     let table = command(cluster.node(1), "members")?.stdout;
     ensure!(table.contains("node5  10.99.0.5:7946  absent"), "{table}");
     ensure!(

@@ -99,8 +99,8 @@ fn a_member_that_is_left_alone_names_the_member_that_has_stopped() -> anyhow::Re
     require(&["ip"])?;
     require_root()?;
     for (properties, names) in [
-        ("", "Its names are held"),
-        ("cluster_leave_hold 0s", "are not served"),
+        ("", "held while the host is up"),
+        ("cluster_leave_hold 0s", "not served"),
     ] {
         // The first member has no seeds. Its broadcasts stay in the namespace.
         let namespace = NetworkNamespace::new()?;

@@ -70,7 +70,7 @@ fn a_site_that_is_left_out_is_listed_with_the_reason_and_without_a_link() -> any
         printed.contains(&format!("Caddyfile:7. {reason}")),
         "{printed}"
     );
-    let (_, page) = http::get(home.server.ports.health, "/containers")?;
+    let (_, page) = http::get(home.server.ports.health, "/services")?;
     ensure!(page.contains(&format!("<p>{reason}</p>")), "{page}");
     let status = home.output("status")?;
     ensure!(!status.contains("photos"), "{status}");

@@ -29,7 +29,7 @@ const PROBLEMS_OF_ABSENCE: &[&str] = &[
     "alone",
     "docker_away",
     "list_stale",
-    "member_absent",
+    "member_missing",
     "primary_fails",
     "zone_stale",
 ];

@@ -37,7 +37,7 @@ fn the_port_of_a_container_is_left_to_it() -> anyhow::Result<()> {
 #[ignore = "needs faketime"]
 fn an_absent_host_is_named() -> anyhow::Result<()> {
     with_samples_since("31ff54d8", "household", |sample| {
-        sample.serve(|host| host.await_problem("member_absent", "attic"))
+        sample.serve(|host| host.await_problem("member_missing", "attic"))
     })
 }
 

@@ -4,7 +4,7 @@
 //! allocated, but takes no memory.
 
 use anyhow::{Context as _, ensure};
-use portolan_inspection::containers::list_memory;
+use portolan_inspection::services::list_memory;
 use portolan_testkit::http;
 use serde_json::Value;
 

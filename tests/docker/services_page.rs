@@ -1,4 +1,4 @@
-//! The page of containers in a browser, with real engines on two members.
+//! The page of services in a browser, with real engines on two members.
 
 use anyhow::ensure;
 use portolan_testkit::wait::eventually;
@@ -40,6 +40,10 @@ const CONTAINERS: [(usize, &str, &str, &str); 10] = [
     (1, "mosquitto", "tools", "-p1883:1883"),
 ];
 
+const CADDYFILE: &str = "\
+    cloud.example.org {\n\treverse_proxy nextcloud:80\n}\n\
+    assistant.example.org {\n\treverse_proxy 192.168.1.30:8123\n}\n";
+
 #[test]
 #[ignore = "needs docker, namespaces, mounts, cgroups, busybox, compose, dig, ip, iptables, chromium, playwright"]
 fn an_application_on_another_host_and_the_reason_for_a_missing_name_are_two_taps_away()
@@ -49,7 +53,14 @@ fn an_application_on_another_host_and_the_reason_for_a_missing_name_are_two_taps
     let attic = &site.machines[1];
     let start = |machine: &SimulatedHost, name: &str| {
         let corefile = corefile(machine, name, nas.address());
-        machine.enter(|| portolan().corefile(&corefile).file("token", TOKEN).start())
+        let sites = if name == "nas" { CADDYFILE } else { "" };
+        machine.enter(|| {
+            portolan()
+                .corefile(&corefile)
+                .file("token", TOKEN)
+                .file("Caddyfile", sites)
+                .start()
+        })
     };
     let _servers = [start(nas, "nas")?, start(attic, "attic")?];
     for (host, name, project, options) in CONTAINERS {
@@ -89,6 +100,8 @@ fn an_application_on_another_host_and_the_reason_for_a_missing_name_are_two_taps
     }
     let url = format!("http://{}:8080/", nas.address());
     for path in [
+        "services",
+        "api/v1/services",
         "containers",
         "api/v1/containers",
         "api/v1/containers?q=8096",
@@ -104,12 +117,35 @@ fn an_application_on_another_host_and_the_reason_for_a_missing_name_are_two_taps
         );
     }
 
+    // The program of the first ends with an error, and that of the second is killed on purpose.
+    let line = format!(
+        "run -d --name=paperless -lcom.docker.compose.project=documents {IMAGE} /bin/busybox false"
+    );
+    attic
+        .engine()
+        .docker(&line.split(' ').collect::<Vec<_>>())?;
+    run(nas, "minecraft", "games", "-p25565:25565")?;
+    nas.engine().docker(&["stop", "minecraft"])?;
+    eventually(|| {
+        let table = command(&["services"])?;
+        let first = table.lines().nth(1).unwrap_or_default();
+        ensure!(
+            first.contains("paperless.home.arpa") && first.contains("crashed"),
+            "{table}"
+        );
+        ensure!(
+            table.contains("stopped") && table.contains("14 services on 2 hosts; 1 needs a look."),
+            "{table}"
+        );
+        Ok(())
+    })?;
+
     let resolved = format!(
         "MAP grafana.home.arpa {}",
         site.short(nas.address(), "grafana.home.arpa")?
     );
     let mut browser =
-        site.enter(|| BrowserSession::start_script("containers.py", &[&url, TOKEN, &resolved]))?;
+        site.enter(|| BrowserSession::start_script("services.py", &[&url, TOKEN, &resolved]))?;
     let faults = browser.next_message()?;
     ensure!(faults == json!([]), "{faults:#}");
     run(attic, "gitea", "tools", "-p3001:3000")?;
@@ -149,7 +185,9 @@ fn corefile(machine: &SimulatedHost, name: &str, seed: &str) -> String {
                 cluster_seeds {seed}:7946
                 cluster_secret_file token
                 node_name {name}
+                fallthrough
             }}
+            proxy-names Caddyfile
         }}",
         engine.host()
     )
