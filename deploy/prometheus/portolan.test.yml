@@ -28,6 +28,23 @@ tests:
       - {eval_time: 30m, alertname: PortolanDisagreement}
       - {eval_time: 30m, alertname: PortolanReloadFailed}
 
+  # A missing host triggers an alert, and one that is often off does not.
+  - interval: 1m
+    input_series:
+      - {series: 'portolan_problems{job="portolan", instance="a", code="member_missing", severity="warning"}', values: "1x30"}
+      - {series: 'portolan_problems{job="portolan", instance="b", code="member_off", severity="info"}', values: "1x30"}
+      - {series: 'portolan_cluster_members{job="portolan", instance="b", state="self"}', values: "1x30"}
+      - {series: 'portolan_cluster_members{job="portolan", instance="b", state="failed"}', values: "1x30"}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: PortolanHostMissing}
+      - eval_time: 6m
+        alertname: PortolanHostMissing
+        exp_alerts:
+          - exp_labels: {severity: page, job: portolan, instance: a, code: member_missing}
+            exp_annotations: {summary: "a misses a host of its cluster: run portolan status to see what is lost"}
+      - {eval_time: 30m, alertname: PortolanAlone}
+      - {eval_time: 30m, alertname: PortolanMemberFailed}
+
   # A lasting problem triggers the alert for its severity.
   - interval: 1m
     input_series:

@@ -232,16 +232,27 @@ spec:
     - name: portolan-cluster
       rules:
         - alert: PortolanMemberFailed
-          expr: sum by (instance) (portolan_cluster_members{job="portolan", state=~"failed|silent"}) > 0
+          expr: |
+            sum by (instance) (portolan_cluster_members{job="portolan", state=~"failed|silent"}) > 0
+              unless on (instance) portolan_problems{job="portolan", code="member_off"} > 0
+              or sum by (instance) (portolan_problems{job="portolan", code="member_failed"}) > 0
           for: 1m
           labels: {severity: page}
           annotations:
             summary: "{{ $labels.instance }} has lost contact with cluster members ({{ $value }}): their names may not resolve"
 
+        - alert: PortolanHostMissing
+          expr: portolan_problems{job="portolan", code="member_missing"} > 0
+          for: 5m
+          labels: {severity: page}
+          annotations:
+            summary: "{{ $labels.instance }} misses a host of its cluster: run portolan status to see what is lost"
+
         - alert: PortolanAlone
           expr: |
             portolan_cluster_members{job="portolan", state="self"} > 0
               unless on (instance) portolan_cluster_members{job="portolan", state="alive"} > 0
+              unless on (instance) portolan_problems{job="portolan", code="member_off"} > 0
           for: 5m
           labels: {severity: page}
           annotations:
