@@ -10,6 +10,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use super::fixture::{await_held, await_status, command, with_one_seed};
+use crate::dns::upstream::ScriptedUpstream;
 
 const CADDYFILE: &str = "wiki.example.org, dns.example.org {\n\treverse_proxy 192.0.2.7:3000\n}\n";
 
@@ -18,10 +19,16 @@ const FIRST: usize = 0;
 const SECOND: usize = 1;
 const PROXY: usize = 2;
 
+/// The state directories and the upstreams, which must outlive the members.
+struct Surroundings {
+    state: TempDir,
+    _upstreams: Vec<ScriptedUpstream>,
+}
+
 #[test]
 #[ignore = "needs namespaces, ip, iptables"]
 fn the_sites_are_held_without_an_alarm_until_their_machine_is_off() -> anyhow::Result<()> {
-    let (mut cluster, _state) = start_lab()?;
+    let (mut cluster, _surroundings) = start_lab()?;
     cluster.node_mut(PROXY).stop()?;
     await_held(cluster.node(FIRST), "node3")?;
     await_output(
@@ -35,7 +42,7 @@ fn the_sites_are_held_without_an_alarm_until_their_machine_is_off() -> anyhow::R
     cluster.network()?.unplug(PROXY)?;
     for node in [cluster.node(FIRST), cluster.node(SECOND)] {
         await_codes(node, &["member_missing"])?;
-        let status = await_output(node, "status --all", "Its 2 names are not served.")?;
+        let status = await_output(node, "status --all", "Its 3 names are not served.")?;
         ensure!(!status.contains("DNS host"), "{status}");
         command(node, "status --all")?.ensure_code(4)?;
         await_output(node, "services", "wiki.example.org host absent node3")?;
@@ -55,7 +62,7 @@ fn the_sites_are_held_without_an_alarm_until_their_machine_is_off() -> anyhow::R
 #[test]
 #[ignore = "needs namespaces, ip, iptables"]
 fn a_dns_host_that_is_off_is_missed_with_its_names_also_after_a_restart() -> anyhow::Result<()> {
-    let (mut cluster, state) = start_lab()?;
+    let (mut cluster, surroundings) = start_lab()?;
     cluster
         .node_mut(SECOND)
         .run("app", &["paperless.example.org"]);
@@ -64,13 +71,16 @@ fn a_dns_host_that_is_off_is_missed_with_its_names_also_after_a_restart() -> any
         "services",
         "paperless.example.org running node2",
     )?;
-    let file = state.path().join("node1/recovery/cluster-7946.names");
+    let file = surroundings
+        .state
+        .path()
+        .join("node1/recovery/cluster-7946.names");
     switch_off(&mut cluster, SECOND)?;
     let loss =
-        "Its 1 name is not served. It was the second DNS host, so devices now depend on node1.";
+        "Its 2 names are not served. It was the second DNS host, so devices now depend on node1.";
     await_output(cluster.node(FIRST), "status", loss)?;
     eventually(|| {
-        ensure!(fs::read_to_string(&file)?.contains(r#""role":"dns_host","names":{"count":1"#));
+        ensure!(fs::read_to_string(&file)?.contains(r#""role":"dns_host","names":{"count":2"#));
         Ok(())
     })?;
 
@@ -93,7 +103,7 @@ fn a_dns_host_that_is_off_is_missed_with_its_names_also_after_a_restart() -> any
 #[test]
 #[ignore = "needs namespaces, ip, iptables"]
 fn a_host_that_is_often_off_raises_no_alarm_on_any_member() -> anyhow::Result<()> {
-    let (mut cluster, _state) = start_lab()?;
+    let (mut cluster, _surroundings) = start_lab()?;
     cluster.node_mut(SECOND).run("app", &["game.example.org"]);
     await_output(cluster.node(FIRST), "services", "game.example.org running")?;
     cluster.network()?.unplug(SECOND)?;
@@ -125,7 +135,7 @@ fn a_host_that_is_often_off_raises_no_alarm_on_any_member() -> anyhow::Result<()
 #[test]
 #[ignore = "needs namespaces, ip, iptables"]
 fn a_supplier_needs_no_query_log_and_the_console_accepts_its_sites() -> anyhow::Result<()> {
-    let (cluster, _state) = start_lab()?;
+    let (cluster, _surroundings) = start_lab()?;
     let node = cluster.node(FIRST);
     eventually(|| {
         let queries = command(node, "queries")?;
@@ -148,18 +158,26 @@ fn a_supplier_needs_no_query_log_and_the_console_accepts_its_sites() -> anyhow::
 }
 
 /// Starts the three members, and waits until the DNS hosts list the sites and know the roles.
-fn start_lab() -> anyhow::Result<(TestCluster, TempDir)> {
+fn start_lab() -> anyhow::Result<(TestCluster, Surroundings)> {
     let (mut cluster, state) = with_one_seed(3)?;
     let files = state.path().join("caddy");
     fs::create_dir(&files)?;
     fs::write(files.join("Caddyfile"), CADDYFILE)?;
+    let mut upstreams = Vec::new();
     for (number, node) in cluster.nodes_mut().iter_mut().enumerate() {
-        let directives = &mut node.settings.directives;
-        directives.push("custom-records".to_owned());
+        node.settings.property("fallthrough");
+        node.settings.directives.push("custom-records".to_owned());
         if number == PROXY {
-            directives.push(format!("proxy-names {}", files.display()));
+            node.settings
+                .directives
+                .push(format!("proxy-names {}", files.display()));
         } else {
-            directives.extend(["forward . 127.0.0.1:9", "querylog"].map(str::to_owned));
+            let upstream = node.host().enter(|| ScriptedUpstream::answering(60))?;
+            let forward = format!("forward . {}", upstream.addr());
+            node.settings
+                .directives
+                .extend([forward, "querylog".to_owned()]);
+            upstreams.push(upstream);
         }
     }
     cluster.start()?;
@@ -175,7 +193,11 @@ fn start_lab() -> anyhow::Result<(TestCluster, TempDir)> {
         );
         Ok(())
     })?;
-    Ok((cluster, state))
+    let surroundings = Surroundings {
+        state,
+        _upstreams: upstreams,
+    };
+    Ok((cluster, surroundings))
 }
 
 fn switch_off(cluster: &mut TestCluster, number: usize) -> anyhow::Result<()> {

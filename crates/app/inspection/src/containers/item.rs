@@ -109,6 +109,7 @@ impl From<ServiceItem> for ContainerItem {
         let state = match service.state {
             ServiceState::Crashed if service.is_held => ServiceState::Held,
             ServiceState::Crashed => ServiceState::Stopped,
+            ServiceState::Running if !service.has_summary => ServiceState::Unknown,
             state => state,
         };
         Self {

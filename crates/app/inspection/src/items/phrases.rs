@@ -93,13 +93,18 @@ impl RecordProvenance {
         (self.source_kind().phrase)(&details)
     }
 
-    /// Describes the source without its host and without an article, as in `container web`.
+    /// Describes the source without its host, its directory and an article, as in `Caddy site at Caddyfile:4`.
     pub fn what(&self) -> String {
-        let without_host = Self {
+        let file_name = self
+            .file
+            .as_deref()
+            .and_then(|path| path.rsplit('/').next());
+        let brief = Self {
             here: true,
+            file: file_name.map(str::to_owned),
             ..self.clone()
         };
-        without_host.short().trim_prefix("the ").to_owned()
+        brief.short().trim_prefix("the ").to_owned()
     }
 
     /// Describes the record's source, leaving out the host of a container or service.

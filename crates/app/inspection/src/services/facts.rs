@@ -192,6 +192,7 @@ impl ServiceFacts {
         if let Some(ItemLink::Page(page)) = &facts.link {
             self.owner.link = Some(page.as_str().to_owned());
         }
+        let has_summary = self.summary.is_some();
         let summary = self.summary.unwrap_or_default();
         let missing = summary.missing.filter(|_| self.names.is_empty());
         ServiceItem {
@@ -209,6 +210,7 @@ impl ServiceFacts {
             hint,
             label: missing.and_then(|missing| missing.label),
             is_held,
+            has_summary,
         }
     }
 

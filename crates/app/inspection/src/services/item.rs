@@ -70,6 +70,9 @@ pub struct ServiceItem {
     /// Whether all its names are held.
     #[serde(skip)]
     pub(crate) is_held: bool,
+    /// Whether its engine has just described it.
+    #[serde(skip)]
+    pub(crate) has_summary: bool,
 }
 
 /// A part of the list. The parts follow each other in this order.
@@ -132,7 +135,7 @@ impl ServiceItem {
             .into_iter()
             .flatten()
             .chain(
-                [&self.name, &self.project, &self.backend]
+                [&self.name, &self.project, &self.backend, &self.owner.file]
                     .into_iter()
                     .flatten(),
             )
