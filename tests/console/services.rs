@@ -66,6 +66,18 @@ fn what_needs_a_look_comes_first_and_is_on_the_overview() -> anyhow::Result<()> 
     }
     ensure!(!overview.contains("All is well"), "{overview}");
     ensure!(api(&server, "GET", "status")?["state"] == "healthy");
+
+    // A container that keeps failing after some time is in a loop while it runs too.
+    control.start("d-looping");
+    await_field(&server, "needs_look", &json!([true, true, false, false]))?;
+    control.fail("d-looping");
+    control.start("d-looping");
+    control.destroy("a-fine");
+    await_field(
+        &server,
+        "state",
+        &json!(["crashed", "restarting", "unhealthy"]),
+    )?;
     Ok(())
 }
 

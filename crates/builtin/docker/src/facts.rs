@@ -18,7 +18,7 @@ use portolan_table::{LocalSource, RecordSource};
 use serde::{Deserialize, Serialize};
 
 use crate::facts::details::ContainerDetails;
-use crate::facts::exit::ProcessExit;
+use crate::facts::exit::{ProcessExit, RecentRestarts};
 use crate::facts::image::ContainerImage;
 use crate::facts::network::ContainerNetworks;
 use crate::facts::ports::{Exposure, PortMapping};
@@ -118,6 +118,7 @@ pub(crate) struct ContainerFacts {
     /// The state of the process. A service runs while one of its tasks does.
     pub(crate) process: ProcessState,
     pub(crate) exit: ProcessExit,
+    pub(crate) restarts: RecentRestarts,
     pub(crate) health: HealthStatus,
     /// The end of the latest health check that an inspection shows, in Unix nanoseconds on the
     /// engine's clock.

@@ -1,4 +1,6 @@
-//! Tells a container that has crashed from one that was stopped on purpose.
+//! Tells a container that has crashed from one that was stopped on purpose, and finds restart loops.
+
+use std::time::{Duration, Instant};
 
 use bollard::models::{ContainerState, RestartPolicyNameEnum};
 
@@ -13,6 +15,13 @@ pub(crate) enum ProcessExit {
     /// It has failed with this exit code.
     Failed(u8),
 }
+
+/// The last two times at which the engine has restarted a container by itself, the earlier first.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct RecentRestarts([Option<Instant>; 2]);
+
+/// The time within which two restarts are a loop. Such a container may run for most of the time.
+const LOOP_WINDOW: Duration = Duration::from_mins(2);
 
 /// The exit codes of success, and of the signals with which people stop a container: INT, KILL and TERM.
 const ORDERLY_CODES: [u8; 4] = [0, 130, 137, 143];
@@ -62,6 +71,16 @@ impl ProcessExit {
     }
 }
 
+impl RecentRestarts {
+    pub(crate) fn add(&mut self, now: Instant) {
+        self.0 = [self.0[1], Some(now)];
+    }
+
+    pub(crate) fn is_loop(self, now: Instant) -> bool {
+        self.0[0].is_some_and(|earlier| now < earlier + LOOP_WINDOW)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -104,6 +123,17 @@ mod tests {
             ProcessExit::from_inspection(&state, policy),
             ProcessExit::Failed(128)
         );
+    }
+
+    #[test]
+    fn two_restarts_are_a_loop_for_two_minutes() {
+        let start = portolan_runtime::clock::now();
+        let mut restarts = RecentRestarts::default();
+        restarts.add(start);
+        assert!(!restarts.is_loop(start));
+        restarts.add(start + LOOP_WINDOW / 4);
+        assert!(restarts.is_loop(start + LOOP_WINDOW / 2));
+        assert!(!restarts.is_loop(start + LOOP_WINDOW));
     }
 
     #[test]

@@ -70,7 +70,7 @@ pub enum ContainerState {
     Waiting,
     /// It runs, but its health check fails.
     Unhealthy,
-    /// It has exited, and the engine is about to restart it.
+    /// The engine is about to restart it, or keeps doing so.
     Restarting,
     /// It does not run.
     Stopped,
@@ -139,6 +139,10 @@ impl EngineSnapshot {
                     .summaries
                     .insert(Arc::clone(&verdict.id), (identity, summary.clone()));
                 let mut summary = summary?;
+                let facts = verdict.facts.as_ref()?;
+                if facts.is_running() && facts.restarts.is_loop(now) {
+                    summary.state = ContainerState::Restarting;
+                }
 
                 // A replacement is hidden while the old container exists, and then listed in its place.
                 if let Some(replaced) = served_by_name.get(own_name(verdict)).filter(|served| {
@@ -151,8 +155,7 @@ impl EngineSnapshot {
                     summary.name = replaced.name.to_string();
                 }
                 // The names of a task are usually those of its service.
-                let is_task_of_service =
-                    has_services && is_task(verdict.facts.as_ref()?.labels.as_ref()?);
+                let is_task_of_service = has_services && is_task(facts.labels.as_ref()?);
                 (!is_task_of_service || summary.missing.is_none()).then_some(summary)
             })
             .collect()

@@ -97,6 +97,13 @@ impl MirroredContainer {
                 facts.process = ProcessState::Created;
             }
             ContainerEventAction::Start | ContainerEventAction::Unpause => {
+                // A stop event, or an inspection of a container that stays down, has ended these states.
+                if matches!(
+                    facts.process,
+                    ProcessState::Ended | ProcessState::Restarting
+                ) {
+                    facts.restarts.add(now);
+                }
                 self.exited_at = None;
                 facts.is_paused = false;
                 if !facts.is_running() {
