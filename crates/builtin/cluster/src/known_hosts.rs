@@ -5,7 +5,7 @@
 //! publishers delete no name.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
 use portolan_replication::{MAX_MEMBERS, MemberId, MemberReplicationStatus, MemberState};
@@ -28,6 +28,8 @@ pub(crate) struct KnownHosts {
     hosts: BTreeMap<MemberId, KnownHost>,
     /// The processes that replication listed at the last update.
     listed: BTreeSet<MemberId>,
+    /// Whether all seeds are written as addresses, and so do not follow pods.
+    are_seeds_fixed: bool,
 }
 
 /// A host that is or was a member.
@@ -59,7 +61,7 @@ pub(crate) struct KnownHost {
 #[derive(Clone, Copy)]
 struct SeedList<'a> {
     addresses: &'a [SocketAddr],
-    /// Whether every live host is among them, as with the name of a headless Service.
+    /// Whether their names lead to every live host, as that of a headless Service does.
     lists_all_live_hosts: bool,
 }
 
@@ -122,9 +124,10 @@ impl KnownHosts {
     fn remove_obsolete(&mut self, views: &[MemberReplicationStatus], seeds: Option<&[SocketAddr]>) {
         let seeds = seeds.map(|addresses| SeedList {
             addresses,
-            lists_all_live_hosts: self.hosts.values().all(|host| {
-                host.presence != HostPresence::Live || addresses.contains(&host.address)
-            }),
+            lists_all_live_hosts: !self.are_seeds_fixed
+                && self.hosts.values().all(|host| {
+                    host.presence != HostPresence::Live || addresses.contains(&host.address)
+                }),
         });
         self.hosts.retain(|id, host| {
             host.was_seed |= seeds.is_some_and(|seeds| seeds.addresses.contains(&host.address));
@@ -206,6 +209,9 @@ impl KnownHosts {
 
     /// Marks the hosts that are often off, and the replicas behind the names of `seeds`. Call it after each update.
     pub(crate) fn mark(&mut self, often_off: &BTreeSet<String>, seeds: &[SeedLookup]) {
+        self.are_seeds_fixed = seeds
+            .iter()
+            .all(|lookup| lookup.seed.host.parse::<IpAddr>().is_ok());
         for host in self.hosts.values_mut() {
             host.is_often_off = often_off.contains(host.id.name());
             host.is_replica |= seeds.iter().any(|seed| seed.has_replica_at(host.address));
