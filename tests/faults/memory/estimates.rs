@@ -178,7 +178,7 @@ fn the_estimate_of_regular_expressions_is_close() -> anyhow::Result<()> {
 }
 
 #[test]
-#[ignore = "needs cgroups, cpu-time"]
+#[ignore = "needs cgroups, cpu-time, idle-cores"]
 fn the_estimate_of_the_names_of_another_member_is_close() -> anyhow::Result<()> {
     compare(2_000, false, inputs::member_containers)
 }
