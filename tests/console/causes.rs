@@ -103,8 +103,8 @@ fn names_of_another_member_are_attributed_to_it_even_when_it_is_unreachable() ->
         "wiki.example.org is not a local name. Container app on attic had this name until # s ago, \
          and attic is unreachable. Clients get no answer. -> Check that attic is on and runs \
          Portolan, and that its firewall lets this host reach port {} over TCP and UDP. If 127.0.0.1 \
-         is not its address, correct cluster_advertise_addr there. If the host was removed, run \
-         portolan members forget attic.",
+         is not its address, correct cluster_advertise_addr there. If it is often off, run portolan \
+         members often-off attic. If the host was removed, run portolan members forget attic.",
         ports[1]
     );
     await_explanation(

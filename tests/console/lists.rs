@@ -95,6 +95,8 @@ fn responses_match_the_openapi_description() -> anyhow::Result<()> {
             path if path.starts_with("/tokens") => continue,
             // These need a query log; see `querylog::searching`.
             path if path.starts_with("/queries") => continue,
+            // These need a cluster; see `gossip::absence`.
+            path if path.starts_with("/members/") => continue,
             // The event stream never ends.
             "/events" => continue,
             _ => "",

@@ -4,7 +4,7 @@ use std::fs;
 
 use anyhow::{Context as _, ensure};
 use portolan_testkit::cluster::{TestCluster, TestNode};
-use portolan_testkit::http;
+use portolan_testkit::http::HttpRequest;
 use portolan_testkit::wait::eventually;
 use serde_json::Value;
 use tempfile::TempDir;
@@ -114,8 +114,16 @@ fn a_host_that_is_often_off_raises_no_alarm_on_any_member() -> anyhow::Result<()
         "{overview}"
     );
 
-    command(cluster.node(FIRST), "members often-off nobody")?.ensure_code(1)?;
+    let refusal = command(cluster.node(FIRST), "members often-off nobody")?;
+    ensure!(refusal.stderr.contains("no host is called"), "{refusal:?}");
     command(cluster.node(FIRST), "members often-off node2")?.ensure_code(0)?;
+    ensure!(
+        !cluster
+            .node(FIRST)
+            .get("/")?
+            .1
+            .contains("is often off</button>")
+    );
     for node in [cluster.node(FIRST), cluster.node(PROXY)] {
         await_codes(node, &["member_off"])?;
         command(node, "status --all")?.ensure_code(0)?;
@@ -148,10 +156,8 @@ fn a_supplier_needs_no_query_log_and_the_console_accepts_its_sites() -> anyhow::
 
     let port = node.host().admin.port();
     for (name, expected) in [("dns.example.org", 200), ("unknown.example.org", 421)] {
-        let field = format!("Host: {name}");
-        let response = node
-            .host()
-            .enter(|| http::request(port, "GET", "/", &[&field]))?;
+        let request = HttpRequest::get("/").host(name);
+        let response = node.host().enter(|| request.send(port))?;
         ensure!(response.status == expected, "{name}: {}", response.status);
     }
     Ok(())

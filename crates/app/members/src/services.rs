@@ -51,11 +51,12 @@ impl MemberReporter {
             }
         }
         let note_prefix = |hosts: &str| format!("Only the records of {hosts} are known");
+        // The rows of a host that is held or absent say so themselves.
         let members = self.view.clusters.members();
         let is_served = |name: &str| {
             members
                 .iter()
-                .any(|member| member.name == name && member.served)
+                .any(|member| member.name == name && member.served && !member.held)
         };
         // After a restart, the former process of a member is among the failures.
         let failures = others

@@ -1,8 +1,11 @@
 //! `portolan services`: lists the services of all members.
 
+use std::collections::BTreeMap;
+
 use portolan_console::ServicePage;
 use portolan_daemon::ServerOptions;
 use portolan_inspection::services::ServiceItem;
+use portolan_inspection::text::join_abridged;
 
 use crate::admin_client::AdminApiAddress;
 use crate::api::{ServerConnectionArgs, read_pages, search_path, show_lines, show_part};
@@ -21,12 +24,18 @@ pub(super) struct ServicesArgs {
     server: ServerConnectionArgs,
 }
 
+/// The titles of the services that share a host and a reason.
+type Reasons = BTreeMap<(String, String), Vec<String>>;
+
+/// The number of services that are named for one reason.
+const MAX_TITLES: usize = 3;
+
 /// Runs `portolan services`.
 pub(super) fn run(options: &ServerOptions, args: &ServicesArgs) -> anyhow::Result<()> {
     let address = AdminApiAddress::find(options, args.server.at.as_deref())?;
     let path = search_path(options, &args.server, "services", args.text.as_ref(), &[])?;
     let mut count = 0;
-    let mut reasons = Vec::new();
+    let mut reasons = Reasons::new();
     let mut closing_lines = Vec::new();
     read_pages(
         &address,
@@ -41,7 +50,9 @@ pub(super) fn run(options: &ServerOptions, args: &ServicesArgs) -> anyhow::Resul
                 show_part(&show_table(&page.items), count == 0);
             }
             count += page.items.len();
-            reasons.extend(page.items.iter().filter_map(describe_reason));
+            page.items
+                .iter()
+                .for_each(|item| add_reason(&mut reasons, item));
             if let Some(counts) = page.counts {
                 closing_lines = page.notes;
                 closing_lines.push(format!("{counts}."));
@@ -49,6 +60,12 @@ pub(super) fn run(options: &ServerOptions, args: &ServicesArgs) -> anyhow::Resul
             page.next
         },
     )?;
+    let reasons = reasons
+        .into_iter()
+        .map(|((host, reason), titles)| {
+            format!("{} on {host}: {reason}", join_abridged(&titles, MAX_TITLES))
+        })
+        .collect();
     for paragraph in [reasons, closing_lines] {
         if !paragraph.is_empty() {
             show_lines(&[vec![String::new()], paragraph].concat());
@@ -84,11 +101,15 @@ fn cells(item: &ServiceItem) -> [String; 6] {
     })
 }
 
-fn describe_reason(item: &ServiceItem) -> Option<String> {
-    let reason = item.reason.as_ref()?;
-    let mut line = format!("{} on {}: {reason}", item.title(), item.owner.host);
+fn add_reason(reasons: &mut Reasons, item: &ServiceItem) {
+    let Some(mut reason) = item.reason.clone() else {
+        return;
+    };
     if let Some(label) = &item.label {
-        line = format!("{line} To name it, recreate it with the label {label}");
+        reason = format!("{reason} To name it, recreate it with the label {label}");
     }
-    Some(line)
+    reasons
+        .entry((item.owner.host.clone(), reason))
+        .or_default()
+        .push(item.title().to_owned());
 }

@@ -1,14 +1,17 @@
 //! Marks a host of the cluster as often off, so that its absence is no alarm.
 
+use std::time::Duration;
+
 use portolan_admin::error::{RequestError, failure};
 use portolan_admin::fields::Fields;
 use portolan_admin::handler::{handler, respond};
 use portolan_admin::{AdminRequest, AdminResponse, AdminRoute, RouteMethod};
-use portolan_cluster::Absence;
+use portolan_cluster::{Absence, AbsentHost};
 use portolan_household::host::often_off_hosts;
 use portolan_runtime::clock::now;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use tokio::time::{sleep, timeout};
 
 use crate::console::Console;
 use crate::household::{ChangeFailure, change_household};
@@ -26,6 +29,10 @@ pub struct HostMarkReport {
     /// The result in a sentence.
     pub text: String,
 }
+
+/// The cluster reads the marks about once a second.
+const EFFECT_TIMEOUT: Duration = Duration::from_secs(3);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 pub(super) fn often_off_routes(console: &Console) -> [AdminRoute; 3] {
     let api = |is_often_off| {
@@ -86,7 +93,7 @@ async fn mark(
         .any(|host| host.name == name);
     if !is_known && !often_off_hosts(&settings.snapshot(), now()).contains(&name) {
         return Err(failure(
-            404,
+            409,
             format!("no host is called {name:?}: portolan members lists the names"),
         ));
     }
@@ -97,10 +104,26 @@ async fn mark(
         Ok::<_, ChangeFailure>(draft.set_often_off(&host, is_often_off)?)
     })
     .await?;
+    await_effect(console, &name, is_often_off).await;
+
     let text = if is_often_off {
         format!("{name} is marked as often off. No member warns while it is absent.")
     } else {
         format!("The members warn again while {name} is absent.")
     };
     Ok(HostMarkReport { text })
+}
+
+/// Waits a moment for the cluster to read the mark, so that the next page no longer has the old problem.
+async fn await_effect(console: &Console, name: &str, is_often_off: bool) {
+    let is_outdated = |host: &AbsentHost| {
+        host.status.name == name && (host.absence == Absence::OftenOff) != is_often_off
+    };
+    let wait = async {
+        while console.view.clusters.absent_hosts().iter().any(is_outdated) {
+            sleep(POLL_INTERVAL).await;
+        }
+    };
+    // The mark is stored, and takes effect all the same.
+    _ = timeout(EFFECT_TIMEOUT, wait).await;
 }

@@ -212,7 +212,7 @@ impl<'a> PageSection<'a> {
         let (heading, is_host) = match items[0].section() {
             ServiceSection::NeedsLook => ("Need a look", false),
             ServiceSection::OwnHost(host) | ServiceSection::OtherHost(host) => (host, true),
-            ServiceSection::Unnamed => ("Without a name", false),
+            ServiceSection::Unnamed => ("Stopped or without a name", false),
         };
         Self {
             heading,

@@ -43,8 +43,8 @@ struct UnservedNames {
     names: Vec<String>,
     /// The values of the first of them.
     values: Vec<String>,
-    /// The sentences that say why.
-    reason: String,
+    /// The sentences that say why, unless the state does.
+    reason: Option<String>,
     /// The state that follows from that reason, if one does.
     state: Option<ServiceState>,
 }
@@ -128,7 +128,7 @@ impl ServiceFacts {
             Box::new(UnservedNames {
                 names: Vec::new(),
                 values: Vec::new(),
-                reason: format!("It gets its name when {} is back.", owner.host),
+                reason: None,
                 state: Some(state),
             })
         });
@@ -337,7 +337,7 @@ impl ServiceFacts {
             return Some(missing.reason.clone());
         }
         if let Some(unserved) = &self.unserved {
-            return Some(unserved.reason.clone());
+            return unserved.reason.clone();
         }
         let requested = summary?
             .names
@@ -367,7 +367,7 @@ impl UnservedNames {
         Box::new(Self {
             names: vec![name],
             values: Vec::new(),
-            reason,
+            reason: Some(reason),
             state,
         })
     }
