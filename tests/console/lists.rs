@@ -121,7 +121,7 @@ fn responses_match_the_openapi_description() -> anyhow::Result<()> {
         api.check_error(&serde_json::from_slice(&wrong.body)?)?;
         count += 1;
     }
-    ensure!(count == 12, "{count} paths");
+    ensure!(count == 13, "{count} paths");
     for (method, path, status) in [("GET", "nothing", 404), ("DELETE", "status", 405)] {
         let wrong = http::request(port, method, &format!("/api/v1/{path}"), &[])?;
         ensure!(wrong.status == status, "{path}: {wrong:?}");
