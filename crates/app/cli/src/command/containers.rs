@@ -1,6 +1,7 @@
 //! `portolan containers`: lists the containers of all members.
 
 use portolan_daemon::ServerOptions;
+use portolan_inspection::RecordProvenance;
 use portolan_inspection::containers::{ContainerItem, ContainerList, SiteItem};
 
 use crate::admin_client::AdminApiAddress;
@@ -137,11 +138,15 @@ fn describe_left_out(site: &SiteItem) -> Option<String> {
     if !site.left_out {
         return None;
     }
+    let without_host = RecordProvenance {
+        here: true,
+        ..site.owner.clone()
+    };
     Some(format!(
-        "{} on {} is the {}. {}",
+        "{} on {} is {}. {}",
         site.name,
         site.owner.host,
-        site.owner.what(),
+        without_host.phrase(),
         site.reason.as_ref()?
     ))
 }
