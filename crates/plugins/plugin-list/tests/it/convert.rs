@@ -135,7 +135,10 @@ fn every_shipped_corefile_round_trips_through_toml() {
     };
     let mut count = 0;
     for file in files.iter().filter(is_corefile) {
-        let text = fs::read_to_string(file).expect("a text");
+        // The set-up for a proxy is valid only with a secret.
+        let text = fs::read_to_string(file)
+            .expect("a text")
+            .replace("cluster.secret", "tests/it/console.token");
         let name = file.to_string_lossy();
         assert!(round_trip(&name, &text).is_some(), "{name}");
         count += 1;
