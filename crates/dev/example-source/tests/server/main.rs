@@ -164,7 +164,7 @@ fn a_reload_that_changes_the_directive_keeps_its_names() -> anyhow::Result<()> {
 }
 
 #[test]
-#[ignore = "needs cgroups"]
+#[ignore = "needs cgroups, idle-cores"]
 fn machines_that_do_not_fit_are_refused_until_the_limit_is_raised() -> anyhow::Result<()> {
     let group = MemoryGroup::new(48 << 20)?;
     let api = MockApi::start(&json!([machine(7, "nas")]))?;
