@@ -59,7 +59,7 @@ pub(super) struct SetRefusal {
 }
 
 /// The most memory that a source, a record and an item take without their text, here and in the record table.
-const SOURCE_BYTES: usize = 800;
+const SOURCE_BYTES: usize = 1_600;
 const RECORD_BYTES: usize = 300;
 const ITEM_BYTES: usize = 240;
 
