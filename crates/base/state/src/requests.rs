@@ -36,7 +36,7 @@ struct MemberRequestsInner {
 /// The maximum number of hosts whose roles are kept.
 const MAX_ROLES: usize = 1_024;
 
-/// What a member is for.
+/// Whether a member answers devices, or only supplies names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum MemberRole {

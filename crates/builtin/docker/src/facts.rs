@@ -242,7 +242,7 @@ impl ContainerFacts {
             && matches!(self.process, ProcessState::Ended | ProcessState::Stopped)
     }
 
-    /// Returns the exit code of a container that should still run, and has failed for good.
+    /// Returns the exit code of a container that has failed and is not restarted, unless it is a job.
     pub(crate) fn crash_code(&self) -> Option<u8> {
         match self.exit {
             ProcessExit::Failed(code) if self.has_exited() && !self.is_job() => Some(code),

@@ -49,7 +49,7 @@ pub struct ServiceItem {
     pub state: ServiceState,
     /// Whether it is unhealthy, restarting, crashed, held for a source that is away, or on an absent host.
     pub needs_look: bool,
-    /// What and where it is.
+    /// Its source, such as a container or a line of a file, and its host.
     pub owner: RecordProvenance,
     /// The Compose project or the Swarm stack.
     pub project: Option<String>,

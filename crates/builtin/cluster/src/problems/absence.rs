@@ -12,7 +12,7 @@ use super::{
 use crate::gossip::PeerMismatch;
 use crate::known_hosts::KnownHost;
 
-/// What the cluster lacks without a host. It is displayed as sentences.
+/// The names and the DNS service that the cluster loses while a host is absent.
 pub(crate) struct HostLoss {
     pub(crate) names: AbsentMemberNames,
     /// The number of its names, if it is known.
