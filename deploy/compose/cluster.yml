@@ -37,6 +37,13 @@ services:
       PROXY_DOMAIN: ${PROXY_DOMAIN:-}
       PROXY_ENV: ${PROXY_ENV:-}
       PROXY_ADDRESS: ${PROXY_ADDRESS:-}
+      # The Proxmox cluster whose guests get names. docs/guides/machines.md makes these three.
+      PROXMOX_URL: ${PROXMOX_URL:-}
+      PROXMOX_TOKEN: ${PROXMOX_TOKEN:-}
+      PROXMOX_FINGERPRINT: ${PROXMOX_FINGERPRINT:-}
+      # Files in the container with the token and with a CA, in place of the last two.
+      PROXMOX_TOKEN_FILE: ${PROXMOX_TOKEN_FILE:-}
+      PROXMOX_CA_FILE: ${PROXMOX_CA_FILE:-}
       CLUSTER_ENABLED: "true"
       NODE_NAME: ${NODE_NAME:?set it to a name that is unique to this host}
       CLUSTER_SEEDS: ${CLUSTER_SEEDS:?set it to the addresses of all hosts, separated by commas}

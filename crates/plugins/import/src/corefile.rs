@@ -149,6 +149,14 @@ impl CorefileDraft {
             "# Answer the sites of a reverse proxy, if PROXY_FILES has the path of its files.",
         );
         file.line("proxy-names");
+        file.line(
+            "# Answer the guests and nodes of Proxmox, if PROXMOX_URL and its token are set.",
+        );
+        file.line("proxmox");
+        file.line(
+            "# Answer the devices that you name with `portolan client set` or on the Clients page.",
+        );
+        file.line("device-names");
         file.gap();
         self.blocking.write(&mut file);
         self.query_log.write(&mut file);
