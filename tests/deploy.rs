@@ -18,6 +18,7 @@ mod notice;
 mod package;
 mod pages;
 mod prometheus;
+mod proxmox_token;
 mod proxy;
 pub(crate) mod python;
 mod release;
