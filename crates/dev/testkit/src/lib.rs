@@ -13,6 +13,7 @@ pub mod kubernetes;
 pub mod netns;
 pub mod process;
 pub mod program;
+pub mod proxmox;
 pub mod random;
 pub mod servers;
 pub mod tls;
