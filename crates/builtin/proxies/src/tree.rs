@@ -83,7 +83,7 @@ pub(crate) struct SiteSearch {
 }
 
 /// The most memory that a file takes without its content: here, in the monitor and in the stored copy.
-const FILE_BYTES: usize = 1_200;
+const FILE_BYTES: usize = 1_600;
 
 impl ConfigTree {
     /// Finds the sites of all roots.
