@@ -19,6 +19,15 @@ pub enum Rdata {
 }
 
 impl Rdata {
+    /// Returns the address of an A or AAAA record.
+    pub fn address(&self) -> Option<IpAddr> {
+        match *self {
+            Self::A(address) => Some(address.into()),
+            Self::Aaaa(address) => Some(address.into()),
+            Self::Cname(_) | Self::Ptr(_) => None,
+        }
+    }
+
     /// Returns the record type of this RDATA.
     pub fn rtype(&self) -> Rtype {
         match self {

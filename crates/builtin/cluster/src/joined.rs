@@ -14,6 +14,7 @@ use portolan_table::{RecordRow, Sharing, TableLayerId, WildcardDepth};
 pub struct ReceivingLayers {
     own_first: LayersByDepth,
     joined: LayersByDepth,
+    machine: LayersByDepth,
     last: LayersByDepth,
 }
 
@@ -48,6 +49,7 @@ impl ReceivingLayers {
         Some(Self {
             own_first: by_depth(Sharing::OwnFirst)?,
             joined: by_depth(Sharing::Joined)?,
+            machine: by_depth(Sharing::Machine)?,
             last: by_depth(Sharing::Last)?,
         })
     }
@@ -78,6 +80,7 @@ impl JoinedNames {
         let received = match sharing {
             Sharing::OwnFirst => receiving.own_first,
             Sharing::Joined => receiving.joined,
+            Sharing::Machine => receiving.machine,
             Sharing::Last => receiving.last,
         };
         let layer_of = |row: &RecordRow| match self.layer_for(row, (sharing, depth)) {
@@ -117,7 +120,8 @@ mod tests {
 
     #[test]
     fn the_names_of_another_rank_do_not_join_a_layer() {
-        assert_eq!(layers(Sharing::Last, WildcardDepth::One), [31; 4]);
+        assert_eq!(layers(Sharing::Machine, WildcardDepth::One), [31; 4]);
+        assert_eq!(layers(Sharing::Last, WildcardDepth::One), [41; 4]);
         assert_eq!(
             layers(Sharing::OwnFirst, WildcardDepth::Any),
             [11, 10, 11, 10]

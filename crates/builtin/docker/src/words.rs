@@ -34,6 +34,7 @@ const WORKLOAD: SourceKind = SourceKind {
     edit_hint: "Edit its labels",
     is_workload: true,
     is_service: true,
+    is_external: false,
     reach: RequiredReach::Block,
     group: &ENGINE,
     title: |source| format!("{} {} ({:.12})", source.kind.label, source.name, source.id),

@@ -80,19 +80,18 @@ const ONE_LABEL_KEY_BIT: u64 = 1 << 42;
 /// The position of the bits in such a key that keep the sources of a member's layers apart.
 const LAYER_KEY_SHIFT: u32 = 43;
 
-/// The bit in such a key that marks a source whose names a member does not join with its own.
-const OWN_FIRST_KEY_BIT: u64 = 1 << 59;
-
-/// The bit in such a key that marks a source whose names yield to all others.
-const LAST_KEY_BIT: u64 = 1 << 60;
+/// The position of the two bits in such a key that have its [`Sharing`].
+const SHARING_KEY_SHIFT: u32 = 59;
 
 /// Returns the bits that are set in the keys of the sources of a shared layer.
 pub fn shared_key_bits(layer: TableLayerId, sharing: Sharing, depth: WildcardDepth) -> u64 {
-    let sharing = match sharing {
-        Sharing::OwnFirst => OWN_FIRST_KEY_BIT,
+    let number: u64 = match sharing {
         Sharing::Joined => 0,
-        Sharing::Last => LAST_KEY_BIT,
+        Sharing::OwnFirst => 1,
+        Sharing::Machine => 2,
+        Sharing::Last => 3,
     };
+    let sharing = number << SHARING_KEY_SHIFT;
     let depth = match depth {
         WildcardDepth::Any => 0,
         WildcardDepth::One => ONE_LABEL_KEY_BIT,
@@ -106,9 +105,10 @@ pub fn shared_layer_of(key: u64) -> Option<(Sharing, WildcardDepth)> {
     if key & SHARED_KEY_BIT == 0 {
         return None;
     }
-    let sharing = match key & (OWN_FIRST_KEY_BIT | LAST_KEY_BIT) {
+    let sharing = match (key >> SHARING_KEY_SHIFT) & 0b11 {
         0 => Sharing::Joined,
-        OWN_FIRST_KEY_BIT => Sharing::OwnFirst,
+        1 => Sharing::OwnFirst,
+        2 => Sharing::Machine,
         _ => Sharing::Last,
     };
     let depth = match key & ONE_LABEL_KEY_BIT {

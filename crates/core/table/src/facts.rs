@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-/// The place, the link, the backend and the state of an item.
+/// The place, the link, the backend and the state of an item, and the origin of its addresses.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ItemFacts {
     /// Where it is defined or runs.
@@ -14,6 +14,8 @@ pub struct ItemFacts {
     pub backend: Option<Arc<str>>,
     /// Whether it works.
     pub state: ItemState,
+    /// Where its source has found its addresses, if that has several ways.
+    pub address_origin: Option<AddressOrigin>,
 }
 
 /// A file that defines an item, or a machine on which it runs.
@@ -63,6 +65,17 @@ pub enum ItemState {
     Stopped,
 }
 
+/// The place where a source has found the addresses of a machine.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum AddressOrigin {
+    /// The machine has reported them.
+    Reported,
+    /// The neighbor table has them for its MAC address.
+    Neighbor,
+    /// They are written in its configuration.
+    Configured,
+}
+
 impl ItemFacts {
     /// The facts of an item about which nothing more is known.
     pub const NONE: &Self = &Self {
@@ -70,6 +83,7 @@ impl ItemFacts {
         link: None,
         backend: None,
         state: ItemState::Running,
+        address_origin: None,
     };
 
     /// Returns the port, or the probable one, if the item is a web site.

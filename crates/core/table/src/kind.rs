@@ -6,7 +6,7 @@
 use std::cmp::Ordering;
 use std::hash::{Hash, Hasher};
 
-use crate::{HoldReason, ItemLink, LocalSource};
+use crate::{AddressOrigin, HoldReason, ItemLink, LocalSource};
 
 /// A kind of source, such as a hosts file or a container. Kinds are equal if their words are.
 #[derive(Debug)]
@@ -23,6 +23,8 @@ pub struct SourceKind {
     pub is_workload: bool,
     /// Whether each source is a row in the list of services.
     pub is_service: bool,
+    /// Whether the sources are machines that belong to no member, so that several members may list the same one.
+    pub is_external: bool,
     /// The queries that must get its names. Otherwise a problem is reported.
     pub reach: RequiredReach,
     /// The kind of group in which its sources are listed and counted.
@@ -78,6 +80,8 @@ pub struct SourceDetails {
     pub place: Option<String>,
     /// The web page to which it leads.
     pub link: Option<ItemLink>,
+    /// Where its addresses were found.
+    pub address_origin: Option<AddressOrigin>,
     /// The author of the last change.
     pub author: Option<String>,
     /// The host or cluster that has the source, unless it is this host.
@@ -105,6 +109,7 @@ impl SourceKind {
         edit_hint: "Edit that file",
         is_workload: false,
         is_service: false,
+        is_external: false,
         reach: RequiredReach::None,
         group: &SourceGroupKind::FILE,
         title: |source| format!("{} {}", source.kind.label, source.name),

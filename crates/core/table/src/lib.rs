@@ -52,7 +52,7 @@ pub use desired::{
 };
 pub use election::{PeerPublishState, PublishJobLeader, PublishJobOffers, PublisherElection};
 pub use explain::{HiddenRecordReason, RecordServingStatus};
-pub use facts::{ItemFacts, ItemLink, ItemPlace, ItemState, PageUrl, SitePort};
+pub use facts::{AddressOrigin, ItemFacts, ItemLink, ItemPlace, ItemState, PageUrl, SitePort};
 pub use feed::{RecordChangeFeed, RecordFeedSubscription};
 pub use history::{EarlierNames, NameHistory};
 pub use kind::{HoldWords, RequiredReach, SourceDetails, SourceGroupKind, SourceKind};

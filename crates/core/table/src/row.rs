@@ -85,14 +85,16 @@ pub enum Sharing {
     OwnFirst,
     /// A name that several members have gets the addresses of all.
     Joined,
-    /// The same, but its names also yield to those that patterns generate. This suits machines, which often have
-    /// the name of the service that they run.
+    /// The same, but its names also yield to those that the patterns of containers generate. A machine often has
+    /// the name of the service that it runs.
+    Machine,
+    /// The same, but its names yield to all others.
     Last,
 }
 
 impl Sharing {
     /// All variants, in their order.
-    pub const ALL: [Self; 3] = [Self::OwnFirst, Self::Joined, Self::Last];
+    pub const ALL: [Self; 4] = [Self::OwnFirst, Self::Joined, Self::Machine, Self::Last];
 }
 
 /// The complete new set of rows of one source, which replaces all its previous rows.

@@ -153,6 +153,7 @@ impl LocalSource {
     pub fn details(&self) -> SourceDetails {
         SourceDetails {
             link: self.facts().link.clone(),
+            address_origin: self.facts().address_origin,
             ..(self.kind.details)(self)
         }
     }

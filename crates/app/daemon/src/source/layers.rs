@@ -99,7 +99,8 @@ enum SearchRank {
         is_received: bool,
     },
     Derived,
-    Last {
+    AfterDerived {
+        sharing: Sharing,
         depth: WildcardDepth,
         is_received: bool,
     },
@@ -114,7 +115,11 @@ impl SearchRank {
             LayerRole::Shared(sharing) | LayerRole::Received(sharing) => match sharing {
                 Sharing::OwnFirst => Self::OwnFirst { is_received },
                 Sharing::Joined => Self::Joined { depth, is_received },
-                Sharing::Last => Self::Last { depth, is_received },
+                Sharing::Machine | Sharing::Last => Self::AfterDerived {
+                    sharing,
+                    depth,
+                    is_received,
+                },
             },
             LayerRole::Derived => Self::Derived,
         }

@@ -1,9 +1,11 @@
 //! The typed description of a source, which follows the last field of a message with records.
 //!
-//! An item has its kind, ID and name, its state, its place with the line, its link, and its backend if it has
-//! one. A fact that a receiver cannot read is left out, and so are the octets after the backend.
+//! An item has its kind, ID and name, its state, its place with the line, its link, its backend and the origin of its
+//! addresses. The last two may be missing. A fact that a receiver cannot read is left out, and so are further octets.
 
-use portolan_table::{ItemFacts, ItemLink, ItemPlace, ItemState, OriginItem, PageUrl, SitePort};
+use portolan_table::{
+    AddressOrigin, ItemFacts, ItemLink, ItemPlace, ItemState, OriginItem, PageUrl, SitePort,
+};
 
 use super::WireError;
 use super::read::WireReader;
@@ -50,9 +52,16 @@ pub(super) fn encode(item: &OriginItem) -> Box<[u8]> {
 
     let link = item.facts.link.as_ref().map(encode_link);
     write_octets(&mut out, &link.unwrap_or_default());
-    if let Some(backend) = &item.facts.backend {
-        write_text(&mut out, end_of(backend, MAX_BACKEND));
+    let backend = item.facts.backend.as_deref();
+    let origin = item.facts.address_origin.map(|origin| match origin {
+        AddressOrigin::Reported => 1,
+        AddressOrigin::Neighbor => 2,
+        AddressOrigin::Configured => 3,
+    });
+    if backend.is_some() || origin.is_some() {
+        write_text(&mut out, end_of(backend.unwrap_or_default(), MAX_BACKEND));
     }
+    out.extend(origin);
     out.into()
 }
 
@@ -80,6 +89,12 @@ pub(super) fn decode(octets: &[u8]) -> Result<OriginItem, WireError> {
         .ok()
         .filter(|backend| !backend.is_empty())
         .map(Into::into);
+    let address_origin = match reader.read_number() {
+        Ok(1) => Some(AddressOrigin::Reported),
+        Ok(2) => Some(AddressOrigin::Neighbor),
+        Ok(3) => Some(AddressOrigin::Configured),
+        _ => None,
+    };
     Ok(OriginItem {
         kind,
         id,
@@ -89,6 +104,7 @@ pub(super) fn decode(octets: &[u8]) -> Result<OriginItem, WireError> {
             link,
             backend,
             state,
+            address_origin,
         },
     })
 }
@@ -153,6 +169,20 @@ mod tests {
     }
 
     #[test]
+    fn the_origin_of_the_addresses_arrives_with_or_without_a_backend() {
+        for (backend, origin) in [
+            (None, AddressOrigin::Reported),
+            (None, AddressOrigin::Neighbor),
+            (Some("nas:80".into()), AddressOrigin::Configured),
+        ] {
+            let mut item = site();
+            item.facts.backend = backend;
+            item.facts.address_origin = Some(origin);
+            assert_eq!(decode(&encode(&item)), Ok(item));
+        }
+    }
+
+    #[test]
     fn the_largest_item_leaves_room_for_later_fields() {
         let long = "é".repeat(MAX_ITEM);
         let url = format!("{:a<1$}", "http://", PageUrl::MAX_LENGTH);
@@ -169,6 +199,7 @@ mod tests {
                 link: Some(ItemLink::Page(PageUrl::new(&url).unwrap())),
                 backend: Some(long.as_str().into()),
                 state: ItemState::Stopped,
+                address_origin: Some(AddressOrigin::Configured),
             },
         };
         assert!(encode(&item).len() + 700 < MAX_ITEM);
@@ -193,7 +224,7 @@ mod tests {
     fn the_state_and_the_fields_of_a_later_release_are_skipped() {
         let mut expected = site();
         expected.facts.state = ItemState::Running;
-        let octets = b"\x04site\0\x01w\x63\x02/f\x0c\x03\x02\x01\xbb\0\x03new";
+        let octets = b"\x04site\0\x01w\x63\x02/f\x0c\x03\x02\x01\xbb\0\x63\x03new";
         assert_eq!(decode(octets), Ok(expected));
     }
 
@@ -226,6 +257,7 @@ mod tests {
                 place: Some(place),
                 link: Some(ItemLink::Site(port)),
                 backend: None,
+                address_origin: None,
                 state: ItemState::Unhealthy,
             },
         }

@@ -349,6 +349,7 @@ fn item() -> impl Strategy<Value = OriginItem> {
             place,
             link,
             backend,
+            address_origin: None,
             state,
         });
     (TEXT, TEXT, TEXT, facts).prop_map(|(kind, id, name, facts)| OriginItem {

@@ -320,6 +320,7 @@ fn described_sources() -> [SourceRecords; 3] {
             place: place("/f", Some(12)),
             link: Some(ItemLink::Site(port)),
             backend: None,
+            address_origin: None,
             state: ItemState::Running,
         },
     };
@@ -331,6 +332,7 @@ fn described_sources() -> [SourceRecords; 3] {
             place: place("n", None),
             link: PageUrl::new("http://n").map(ItemLink::Page),
             backend: None,
+            address_origin: None,
             state: ItemState::Stopped,
         },
     };
