@@ -33,6 +33,7 @@ use tokio::sync::{Notify, mpsc, watch};
 pub use self::edit::InventoryEdit;
 use self::ledger::ItemLedger;
 pub use self::ledger::MemoryRefusal;
+pub use self::poll::ItemList;
 pub use self::settings::InventorySettings;
 use crate::{
     GroupStatus, Item, LeftOutSite, NoRowsReason, RowSender, SourceContext, SourceInspector,
@@ -176,6 +177,12 @@ impl Inventory {
         let state = self.0.state.lock();
         let recalled = state.recalled.iter().map(|item| &item.source);
         state.ledger.earlier().chain(recalled).any(is_wanted)
+    }
+
+    /// Returns the item that has rows under the ID of `source`, whatever its name. Stored items count from the end
+    /// of the first edit.
+    pub fn last_known(&self, layer: TableLayerId, source: &LocalSource) -> Option<Item> {
+        self.0.state.lock().ledger.last_known(layer, source)
     }
 
     /// Returns the items that would have `name` but have no rows, each with the `why` and the `remedy` of its

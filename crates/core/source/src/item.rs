@@ -1,5 +1,7 @@
 //! The things that a source knows.
 
+use std::net::IpAddr;
+
 use portolan_proto::Name;
 use portolan_table::{LocalSource, RecordRow, TableLayerId};
 
@@ -16,6 +18,9 @@ pub struct Item {
     pub rows: Vec<RecordRow>,
     /// The reason why it has no rows, if users should be told.
     pub reason: Option<Box<NoRowsReason>>,
+    /// Whether its source cannot tell its rows at present. The inventory then keeps the item that has rows under
+    /// the same ID, and uses this one only if there is none.
+    pub is_in_doubt: bool,
 }
 
 /// The reason why an item has no rows.
@@ -42,6 +47,7 @@ impl Item {
             layer,
             rows,
             reason: None,
+            is_in_doubt: false,
         }
     }
 
@@ -51,5 +57,12 @@ impl Item {
             reason: Some(Box::new(reason)),
             ..Self::new(source, layer, Vec::new())
         }
+    }
+
+    /// Returns the addresses of its first name.
+    pub fn addresses(&self) -> Vec<IpAddr> {
+        let mut names = self.rows.chunk_by(|one, next| one.owner == next.owner);
+        let rows = names.next().unwrap_or_default();
+        rows.iter().filter_map(|row| row.rdata.address()).collect()
     }
 }

@@ -23,6 +23,7 @@ mod inspector;
 mod inventory;
 mod item;
 mod lookup;
+pub mod machines;
 mod sender;
 mod started;
 mod store;
@@ -41,7 +42,7 @@ pub use self::configured::{ConfiguredSource, SharedSourceStates, SourceDefinitio
 pub use self::context::{SourceContext, SourceServices};
 pub use self::effects::{Publishing, SourceEffects, SourceUsage};
 pub use self::inspector::{FileSearch, GroupStatus, LeftOutSite, NameMention, SourceInspector};
-pub use self::inventory::{Inventory, InventoryEdit, InventorySettings, MemoryRefusal};
+pub use self::inventory::{Inventory, InventoryEdit, InventorySettings, ItemList, MemoryRefusal};
 pub use self::item::{Item, NoRowsReason};
 pub use self::lookup::{LayerRole, LookupSettings, SourceLayer};
 pub use self::sender::{RowSender, TableClosed};

@@ -47,8 +47,7 @@ pub enum LayerRole {
     /// the directive that configures the cluster has one, with a [`Derived`](Self::Derived) layer.
     Merged,
     /// It has names that were generated from patterns, and is searched after all but those shared as
-    /// [`Sharing::Last`]. It is merged with that of other
-    /// members if the source has a [`Merged`](Self::Merged) layer.
+    /// [`Sharing::Machine`] or [`Sharing::Last`]. It is merged with that of other members if the source has a [`Merged`](Self::Merged) layer.
     Derived,
     /// It has the rows of other members' [`Shared`](Self::Shared) layers, and is searched next to those of this
     /// member. A source with a [`Merged`](Self::Merged) layer has one for each way of sharing and each depth.

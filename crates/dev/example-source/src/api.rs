@@ -9,9 +9,10 @@ use hyper::Request;
 use portolan_client::{HttpClient, read_body};
 use portolan_problems::Problem;
 use portolan_proto::Name;
-use portolan_source::{Item, NoRowsReason};
+use portolan_source::{Item, ItemList, NoRowsReason};
 use portolan_table::{
-    ItemFacts, ItemLink, ItemPlace, ItemState, LocalSource, PageUrl, RecordRow, TableLayerId,
+    ItemFacts, ItemLink, ItemPlace, ItemState, LoadState, LocalSource, PageUrl, RecordRow,
+    TableLayerId,
 };
 use serde::Deserialize;
 use serde::de::IgnoredAny;
@@ -55,12 +56,15 @@ const TTL: u32 = 60;
 impl MachineApi {
     /// Returns an item for each valid entry, or the problem that the API does not give a list.
     #[expect(clippy::result_large_err, reason = "it is returned once for each poll")]
-    pub(crate) async fn list(self) -> Result<impl Iterator<Item = Item>, Problem> {
+    pub(crate) async fn list(self) -> Result<ItemList<impl Iterator<Item = Item>>, Problem> {
         let fetched = timeout(RESPONSE_TIMEOUT, self.fetch()).await;
         match fetched.context("the response is late").flatten() {
-            Ok(entries) => Ok(entries
-                .into_iter()
-                .filter_map(move |entry| self.item(entry))),
+            Ok(entries) => Ok(ItemList {
+                items: entries
+                    .into_iter()
+                    .filter_map(move |entry| self.item(entry)),
+                reached: LoadState::Complete,
+            }),
             Err(error) => Err(words::outage(&self.url, &error)),
         }
     }
@@ -90,12 +94,12 @@ impl MachineApi {
                 .as_deref()
                 .and_then(PageUrl::new)
                 .map(ItemLink::Page),
-            backend: None,
             state: if machine.running {
                 ItemState::Running
             } else {
                 ItemState::Stopped
             },
+            ..ItemFacts::default()
         };
         let source = LocalSource::new(&MACHINE, Arc::clone(&self.url), machine.name.into())
             .with_id(machine.id.to_string().into())

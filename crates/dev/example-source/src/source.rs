@@ -62,7 +62,7 @@ impl NameSource for Machines {
 
     fn layers(&self) -> Vec<SourceLayer> {
         vec![SourceLayer {
-            role: LayerRole::Shared(Sharing::Last),
+            role: LayerRole::Shared(Sharing::Machine),
             ..SourceLayer::default()
         }]
     }

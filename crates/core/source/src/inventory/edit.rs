@@ -12,7 +12,7 @@ use portolan_proto::Name;
 use portolan_runtime::clock;
 use portolan_table::{LoadState, LocalSource, TableLayerId};
 
-use super::{InventoryState, MemoryRefusal, Outage, SharedInventory};
+use super::{InventoryState, ItemList, MemoryRefusal, Outage, SharedInventory};
 use crate::Item;
 
 /// One change to an [`Inventory`](crate::Inventory), which ends when this value is dropped. It holds the
@@ -55,6 +55,13 @@ impl<'a> InventoryEdit<'a> {
         }
         let spend = &mut |bytes| self.budget.spend(bytes);
         self.state.ledger.end_list(spend, self.now);
+    }
+
+    /// Replaces all items with those of a complete list, and drops the earlier ones that it lacks.
+    pub fn apply(&mut self, list: ItemList<impl IntoIterator<Item = Item>>) {
+        self.replace(list.items);
+        self.forget_earlier(|_| true);
+        self.advance(list.reached);
     }
 
     /// Adds or replaces one item.

@@ -115,7 +115,7 @@ impl Inventory {
             {
                 item.layer = *own;
                 let tenure = match tenure {
-                    Tenure::Stored => Tenure::Stored,
+                    Tenure::Stored | Tenure::Kept => Tenure::Stored,
                     _ => Tenure::Inherited,
                 };
                 state.ledger.insert(item, tenure);

@@ -12,7 +12,7 @@ use portolan_table::RecordRow;
 pub(super) fn generalize(rows: &[RecordRow], host: &[IpAddr]) -> Vec<RecordRow> {
     let mut general = rows.to_vec();
     for row in &mut general {
-        match address_of(row).filter(|address| host.contains(address)) {
+        match row.rdata.address().filter(|address| host.contains(address)) {
             Some(IpAddr::V4(_)) => row.rdata = Rdata::A(Ipv4Addr::UNSPECIFIED),
             Some(IpAddr::V6(_)) => row.rdata = Rdata::Aaaa(Ipv6Addr::UNSPECIFIED),
             None => {}
@@ -28,7 +28,11 @@ pub(super) fn resolve(rows: &[RecordRow], host: &[IpAddr]) -> Vec<RecordRow> {
     for of_name in rows.chunk_by(|one, next| one.owner == next.owner) {
         let start = resolved.len();
         for row in of_name {
-            match address_of(row).filter(|address| address.is_unspecified() && row.is_active()) {
+            match row
+                .rdata
+                .address()
+                .filter(|address| address.is_unspecified() && row.is_active())
+            {
                 Some(family) => {
                     let addresses = host.iter().filter(|own| own.is_ipv4() == family.is_ipv4());
                     resolved.extend(addresses.map(|address| with_address(row, *address)));
@@ -47,14 +51,6 @@ pub(super) fn resolve(rows: &[RecordRow], host: &[IpAddr]) -> Vec<RecordRow> {
         }
     }
     resolved
-}
-
-fn address_of(row: &RecordRow) -> Option<IpAddr> {
-    match row.rdata {
-        Rdata::A(address) => Some(address.into()),
-        Rdata::Aaaa(address) => Some(address.into()),
-        Rdata::Cname(_) | Rdata::Ptr(_) => None,
-    }
 }
 
 fn with_address(row: &RecordRow, address: IpAddr) -> RecordRow {

@@ -56,6 +56,8 @@ pub(super) enum Tenure {
     Inherited,
     /// They were read from the stored copy.
     Stored,
+    /// The source still has the item, but cannot tell its rows.
+    Kept,
     /// The source no longer has them, and they are held until this time.
     Removed(Instant),
 }
@@ -102,6 +104,9 @@ impl ItemLedger {
         spend: Spend<'_>,
         now: Instant,
     ) -> Result<(), MemoryRefusal> {
+        if item.is_in_doubt && self.keep(item.layer, &item.source) {
+            return Ok(());
+        }
         let key = (item.layer, item.source.clone());
         let known = self.entries.get_key_value(&key);
         if let Some(((_, source), entry)) = known
@@ -144,6 +149,12 @@ impl ItemLedger {
         }
         self.insert(item, Tenure::Reported);
         Ok(())
+    }
+
+    /// Returns the item that has rows under the ID of `source`, whatever its name.
+    pub(super) fn last_known(&self, layer: TableLayerId, source: &LocalSource) -> Option<Item> {
+        let ((_, known), entry) = self.find_by_id(layer, source)?;
+        Some(Item::new(known.clone(), layer, self.current_rows(entry)))
     }
 
     /// Adds a stored item, unless the source has reported it or it does not fit into the memory.
@@ -348,14 +359,43 @@ impl ItemLedger {
             source: RecordSource::Local(source.clone()),
             rows: self.current_rows(entry),
         };
-        let is_in_doubt =
-            entry.tenure == Tenure::Stored || self.away_groups.contains(&source.group);
+        let is_in_doubt = matches!(entry.tenure, Tenure::Stored | Tenure::Kept)
+            || self.away_groups.contains(&source.group);
         if matches!(entry.tenure, Tenure::Removed(_)) {
             update.hold(HoldReason::Removed);
         } else if is_in_doubt && self.marks_doubt {
             update.hold(HoldReason::SourceAway);
         }
         update
+    }
+
+    /// Goes on serving the rows that are known under the ID of `source`. Returns whether there are any.
+    fn keep(&mut self, layer: TableLayerId, source: &LocalSource) -> bool {
+        let Some((key, entry)) = self.find_by_id(layer, source) else {
+            return false;
+        };
+        let key = key.clone();
+        if entry.tenure == Tenure::Kept {
+            self.mark_listed(&key);
+        } else {
+            let item = Item::new(key.1, layer, self.current_rows(entry));
+            self.insert(item, Tenure::Kept);
+        }
+        true
+    }
+
+    fn find_by_id(&self, layer: TableLayerId, source: &LocalSource) -> Option<(&ItemKey, &Entry)> {
+        let mut first = source.clone();
+        first.name = Arc::default();
+        let has_id = |known: &LocalSource| {
+            known.kind == source.kind && known.group == source.group && known.id == source.id
+        };
+        self.entries
+            .range((layer, first)..)
+            .take_while(|((known_layer, known), _)| *known_layer == layer && has_id(known))
+            .find(|(_, entry)| {
+                !entry.rows.is_empty() && !matches!(entry.tenure, Tenure::Removed(_))
+            })
     }
 
     fn current_rows(&self, entry: &Entry) -> Vec<RecordRow> {

@@ -158,7 +158,13 @@ impl TestServer {
         let lists = Arc::new(tokio::sync::Mutex::new(lists));
         let list = move || {
             let lists = Arc::clone(&lists);
-            async move { lists.lock().await.recv().await.unwrap() }
+            async move {
+                let listed: Listed = lists.lock().await.recv().await.unwrap();
+                Ok(ItemList {
+                    items: listed?,
+                    reached: LoadState::Complete,
+                })
+            }
         };
         let polling = self.inventory.clone().poll("lab".into(), INTERVAL, list);
         self.tasks.spawn(polling);

@@ -10,8 +10,8 @@ use std::sync::Arc;
 use portolan_memory::{GrowthBudget, NotEnoughMemory};
 use portolan_proto::Rdata;
 use portolan_table::{
-    ItemFacts, ItemLink, ItemPlace, ItemState, LocalSource, PageUrl, RecordRow, RowStanding,
-    SitePort, SourceKind, TableLayerId,
+    AddressOrigin, ItemFacts, ItemLink, ItemPlace, ItemState, LocalSource, PageUrl, RecordRow,
+    RowStanding, SitePort, SourceKind, TableLayerId,
 };
 use serde::{Deserialize, Serialize};
 
@@ -56,6 +56,9 @@ struct StoredItem {
     /// Its state, unless it runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     state: Option<StoredState>,
+    /// Where its addresses were found.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    origin: Option<StoredOrigin>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     standby: bool,
     /// The owner, the TTL and the value of each row.
@@ -76,6 +79,14 @@ enum StoredState {
     Unhealthy,
     Restarting,
     Stopped,
+}
+
+#[derive(Clone, Copy, Debug, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum StoredOrigin {
+    Reported,
+    Neighbor,
+    Configured,
 }
 
 /// The number of rows that are stored. That many of the usual length fit into a file.
@@ -167,6 +178,11 @@ impl StoredItem {
             ItemState::Restarting => Some(StoredState::Restarting),
             ItemState::Stopped => Some(StoredState::Stopped),
         };
+        let origin = facts.address_origin.map(|origin| match origin {
+            AddressOrigin::Reported => StoredOrigin::Reported,
+            AddressOrigin::Neighbor => StoredOrigin::Neighbor,
+            AddressOrigin::Configured => StoredOrigin::Configured,
+        });
         let rows = item
             .rows
             .iter()
@@ -187,6 +203,7 @@ impl StoredItem {
             page,
             backend: facts.backend.as_deref().map(Box::from),
             state,
+            origin,
             standby,
             rows,
         })
@@ -216,6 +233,11 @@ impl StoredItem {
             Some(StoredState::Restarting) => ItemState::Restarting,
             Some(StoredState::Stopped) => ItemState::Stopped,
         };
+        let address_origin = self.origin.map(|origin| match origin {
+            StoredOrigin::Reported => AddressOrigin::Reported,
+            StoredOrigin::Neighbor => AddressOrigin::Neighbor,
+            StoredOrigin::Configured => AddressOrigin::Configured,
+        });
         let place = self.place.and_then(|(index, line)| {
             let name = text(index)?;
             Some(ItemPlace { name, line })
@@ -226,6 +248,7 @@ impl StoredItem {
                 link,
                 backend: self.backend.map(Arc::from),
                 state,
+                address_origin,
             });
         if !self.id.is_empty() {
             source.id = self.id.into();

@@ -118,6 +118,7 @@ fn varied_items() -> Vec<Item> {
             is_https: true,
         })),
         backend: None,
+        address_origin: None,
         state: ItemState::Running,
     });
 
@@ -126,6 +127,7 @@ fn varied_items() -> Vec<Item> {
         place: None,
         link: PageUrl::new("https://192.0.2.9/104").map(ItemLink::Page),
         backend: None,
+        address_origin: None,
         state: ItemState::Stopped,
     });
     let target = machine.rows[0].owner.clone();

@@ -44,6 +44,29 @@ fn an_item_that_disappears_is_held_unless_it_returns() {
 }
 
 #[test]
+fn an_item_in_doubt_keeps_the_rows_that_are_known_under_its_id() {
+    let with_id = |name, last, id: &str| {
+        let mut item = item(name, last);
+        item.source.id = id.into();
+        item
+    };
+    let nameless = |id| Item {
+        rows: Vec::new(),
+        is_in_doubt: true,
+        ..with_id("nameless", 0, id)
+    };
+    let mut lab = Lab::new();
+    lab.list([with_id("a", 1, "10")]);
+    lab.ledger.insert(with_id("b", 2, "11"), Tenure::Stored);
+
+    let list = || [nameless("1"), nameless("10"), nameless("11")];
+    assert_eq!(lab.list(list()), "a=1:SourceAway b=2:SourceAway");
+    lab.ledger.forget_earlier(&|_| true);
+    assert_eq!(lab.list(list()), "");
+    assert_eq!(lab.list([with_id("a", 1, "10")]), "a=1 b");
+}
+
+#[test]
 fn an_item_that_gets_a_reason_is_held_and_then_keeps_only_that() {
     let stopped = || {
         let reason = NoRowsReason::Other {
