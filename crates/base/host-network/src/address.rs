@@ -1,6 +1,6 @@
 //! The addresses of this host's interfaces.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::{fs, io};
 
@@ -21,6 +21,8 @@ pub struct HostInterfaceAddress {
     /// The address with the prefix length of its network. For an IPv6 address from DHCP, that is the
     /// length of the on-link route.
     pub network: IpNet,
+    /// The MAC address of the interface, if it has one.
+    pub link_address: Option<[u8; 6]>,
     /// Whether the interface is point-to-point, as VPN interfaces are.
     pub is_tunnel: bool,
     /// Whether the interface is up and supports broadcast.
@@ -46,7 +48,18 @@ const UNSTABLE_FLAGS: u8 = 0x01 | 0x08 | 0x20 | 0x40;
 pub fn interfaces() -> io::Result<Vec<HostInterfaceAddress>> {
     // Without IPv6 there is no table.
     let unstable = parse_unstable_addresses(&fs::read_to_string(IF_INET6).unwrap_or_default());
-    let mut addresses: Vec<_> = getifaddrs()?
+    let entries: Vec<_> = getifaddrs()?.collect();
+    let link_addresses: BTreeMap<_, _> = entries
+        .iter()
+        .filter_map(|entry| {
+            Some((
+                &entry.interface_name,
+                entry.address?.as_link_addr()?.addr()?,
+            ))
+        })
+        .collect();
+    let mut addresses: Vec<_> = entries
+        .iter()
         .filter_map(|entry| {
             let address = ip(entry.address?)?;
             let flags = entry.flags;
@@ -54,7 +67,8 @@ pub fn interfaces() -> io::Result<Vec<HostInterfaceAddress>> {
                 .netmask
                 .and_then(|mask| IpNet::with_netmask(address, ip(mask)?).ok());
             Some(HostInterfaceAddress {
-                interface: entry.interface_name,
+                interface: entry.interface_name.clone(),
+                link_address: link_addresses.get(&entry.interface_name).copied(),
                 address,
                 network: network.unwrap_or_else(|| address.into()),
                 is_tunnel: flags.contains(InterfaceFlags::IFF_POINTOPOINT),
@@ -77,6 +91,7 @@ impl HostInterfaceAddress {
             interface: interface.to_owned(),
             address: network.addr(),
             network,
+            link_address: None,
             is_tunnel: false,
             can_broadcast: true,
             has_neighbors: true,

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr};
+use std::time::Duration;
 
 use portolan_proto::address_from_rdata;
 
@@ -44,6 +45,8 @@ pub struct NeighborEntry<'a> {
     pub state: NeighborState,
     /// Its link-layer address, if that is known.
     pub link_address: Option<&'a [u8]>,
+    /// The time since the neighbor last proved that it has the address, while the kernel still relies on that.
+    pub confirmation_age: Option<Duration>,
 }
 
 // Message types, attributes and values from rtnetlink(7).
@@ -57,11 +60,17 @@ const RTA_VIA: u16 = 18;
 const RTN_UNICAST: u8 = 1;
 const NDA_DST: u16 = 1;
 const NDA_LLADDR: u16 = 2;
+const NDA_CACHEINFO: u16 = 3;
 const NUD_NONE: u16 = 0x00;
 const NUD_INCOMPLETE: u16 = 0x01;
+const NUD_REACHABLE: u16 = 0x02;
 const NUD_FAILED: u16 = 0x20;
+const NUD_PERMANENT: u16 = 0x80;
 const AF_INET: u8 = 2;
 const AF_INET6: u8 = 10;
+
+/// The unit of the times in `nda_cacheinfo`.
+const CLOCK_TICK: Duration = Duration::from_millis(10);
 
 /// The size in octets of `rtmsg` and of `ndmsg`, which precede the attributes.
 const HEADER_LEN: usize = 12;
@@ -165,16 +174,25 @@ fn parse_neighbor(body: &[u8]) -> Option<NeighborEntry<'_>> {
         interface: u32::from_ne_bytes([i0, i1, i2, i3]),
         address: address_from_rdata(find_attribute(attributes, NDA_DST)?)?,
     };
-    let state = match u16::from_ne_bytes([s0, s1]) {
+    let number = u16::from_ne_bytes([s0, s1]);
+    let state = match number {
         NUD_NONE => NeighborState::Absent,
         NUD_INCOMPLETE => NeighborState::Incomplete,
         NUD_FAILED => NeighborState::Failed,
         _ => NeighborState::Resolved,
     };
+    let confirmation_age = match number {
+        NUD_PERMANENT => Some(Duration::ZERO),
+        NUD_REACHABLE => find_attribute(attributes, NDA_CACHEINFO)
+            .and_then(<[u8]>::first_chunk)
+            .map(|ticks| CLOCK_TICK * u32::from_ne_bytes(*ticks)),
+        _ => None,
+    };
     Some(NeighborEntry {
         hop,
         state,
         link_address: find_attribute(attributes, NDA_LLADDR),
+        confirmation_age,
     })
 }
 
@@ -233,6 +251,21 @@ mod tests {
             let entry = parse_neighbor(&body).unwrap();
 
             assert_eq!((entry.hop, entry.state), (HOP, state));
+        }
+    }
+
+    #[test]
+    fn a_stale_entry_is_not_confirmed() {
+        for (number, age) in [
+            (NUD_REACHABLE, Some(Duration::from_secs(3))),
+            (NUD_PERMANENT, Some(Duration::ZERO)),
+            (0x04, None),
+        ] {
+            let mut body = neighbor_request(HOP);
+            body[8..10].copy_from_slice(&number.to_ne_bytes());
+            push_attribute(&mut body, NDA_CACHEINFO, &300_u32.to_ne_bytes());
+
+            assert_eq!(parse_neighbor(&body).unwrap().confirmation_age, age);
         }
     }
 

@@ -23,6 +23,7 @@
 //! | `tracker`, `task` | The background work that fills the table |
 //! | `held` | The queries that wait for a MAC address |
 //! | `links`, `neighbors`, `reverse` | The kernel's tables, and PTR lookups |
+//! | `location` | The IPv4 address that belongs to a MAC address, for the sources that name machines |
 //! | `sightings` | The first and the last query of each device, at any member |
 //! | `restricted`, `problems` | Signs that restrictions miss their devices, and the problems |
 
@@ -37,6 +38,7 @@ mod directory;
 mod held;
 mod identity;
 mod links;
+mod location;
 mod mac;
 mod name;
 mod neighbors;
@@ -57,6 +59,7 @@ pub use devices::DeviceAddresses;
 pub use directive::{ClientNameRule, ClientSettings};
 pub use directory::{ClientDirectory, NamedClient};
 pub use identity::{ClientIdentity, ClientNameSource, ClientRole};
+pub use location::{DeviceLocation, NeighborReader, NeighborView};
 pub use mac::MacAddress;
 pub use name::ClientName;
 pub use pattern::{ClientId, ClientPattern, ClientPatternError};

@@ -16,7 +16,7 @@ pub(crate) struct Neighbor {
 }
 
 /// The maximum number of entries that are read.
-const MAX_NEIGHBORS: usize = 16_384;
+pub(crate) const MAX_NEIGHBORS: usize = 16_384;
 
 /// Returns the IPv4 and IPv6 neighbors in this thread's network namespace. This needs no privilege.
 pub(crate) fn read() -> io::Result<Vec<Neighbor>> {
@@ -65,6 +65,7 @@ mod tests {
                 hop,
                 state,
                 link_address,
+                confirmation_age: None,
             };
             assert_eq!(from_entry(entry).map(|neighbor| neighbor.mac), expected);
         }

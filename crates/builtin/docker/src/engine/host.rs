@@ -283,6 +283,7 @@ mod tests {
                 interface: name.to_owned(),
                 address: network.addr(),
                 network,
+                link_address: None,
                 is_tunnel: false,
                 can_broadcast: true,
                 has_neighbors: true,
