@@ -106,8 +106,8 @@ impl ConfigSecrets {
         }
     }
 
-    /// Scans a text for secrets to redact: random-looking words, passphrases, and the passwords in
-    /// URLs.
+    /// Scans a text for secrets to redact: random-looking words, passphrases, the tokens of Proxmox,
+    /// and the passwords in URLs.
     pub fn search(&mut self, text: &str) {
         let is_part = |it: char| it.is_ascii_alphanumeric() || matches!(it, '+' | '/' | '-' | '_');
         let mut before = None;
@@ -123,6 +123,14 @@ impl ConfigSecrets {
         for word in text.split(|it: char| it.is_whitespace() || it == '"') {
             if let Some((_, phrase)) = word.split_once("passphrase:") {
                 self.add_phrase_in(word, phrase);
+            }
+            // A token of Proxmox is USER@REALM!ID=SECRET.
+            if let Some((user, token)) = word.split_once('!')
+                && let Some((_, secret)) = token.split_once('=')
+                && user.contains('@')
+                && secret.len() <= MAX_LENGTH
+            {
+                self.add_pieces(secret);
             }
             if let Some((_, rest)) = word.split_once("://")
                 && let Some((user, _)) = rest.split('/').next().and_then(|it| it.rsplit_once('@'))
