@@ -14,4 +14,6 @@ pub static SOURCES: &[SourceDefinition] = &[
     SourceDefinition::of::<portolan_docker_cluster::DockerClusterSettings>(),
     SourceDefinition::of::<portolan_proxies::traefik::TraefikExternals>(),
     SourceDefinition::of::<portolan_proxies::ProxyNames>(),
+    SourceDefinition::of::<portolan_proxmox::Proxmox>(),
+    SourceDefinition::of::<portolan_device_names::DeviceNames>(),
 ];
