@@ -1,6 +1,7 @@
 //! The list of clients, for the API, the console and the command line.
 
 pub mod devices;
+mod dns_name;
 pub mod selection;
 
 use portolan_clients::{ClientNameSource, ClientSummary};

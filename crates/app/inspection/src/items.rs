@@ -12,8 +12,8 @@ use serde::{Deserialize, Serialize};
 pub use self::cause::AnswerCause;
 use self::problem::ServerProblemItem;
 pub use self::words::{
-    ClientNameOrigin, ExplanationStepResult, NameChangeKind, PoolTargetState, PublicationState,
-    RecordState, ServerState, ServiceState, UnservedRecordReason,
+    AddressSource, ClientNameOrigin, ExplanationStepResult, NameChangeKind, PoolTargetState,
+    PublicationState, RecordState, ServerState, ServiceState, UnservedRecordReason,
 };
 
 /// The explanation of a query's answer, as returned by the API and `portolan explain`.
@@ -214,6 +214,11 @@ pub struct RecordProvenance {
     /// explanations receive it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub link: Option<String>,
+    /// Where the addresses of a machine were found: in its own report, in the neighbor table or in its configuration.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("enum" = ["reported", "neighbor", "configured"]))]
+    #[schemars(with = "String")]
+    pub address_origin: Option<AddressSource>,
 }
 
 /// The addition or removal of a name, as listed in the API.

@@ -24,6 +24,7 @@ pub use self::item::{ServiceCounts, ServiceItem, ServiceList, ServiceSection};
 pub use self::without_rows::ItemWithoutRows;
 use crate::active::ActiveConfigSnapshot;
 use crate::containers::{EngineContainers, engine_host};
+use crate::items::ServiceState;
 use crate::items::kinds::OTHER;
 use crate::records::owner::owner;
 use crate::view::ServerView;
@@ -130,6 +131,24 @@ pub fn list_memory(items: usize, rows: usize) -> usize {
     items * ITEM_BYTES + rows * ROW_BYTES
 }
 
+impl ServiceKey {
+    fn new(owner: &RecordProvenance, name: String) -> Self {
+        Self {
+            host: running_host(owner).to_owned(),
+            name,
+            id: owner.id.clone().unwrap_or_default(),
+        }
+    }
+}
+
+/// Returns the host on which an item runs. For a machine, that is not the member that lists it.
+fn running_host(owner: &RecordProvenance) -> &str {
+    match &owner.place {
+        Some(place) if owner.source_kind().is_external => place,
+        _ => &owner.host,
+    }
+}
+
 impl ServiceCollector {
     /// Returns the key and the description of a source, if it is listed.
     fn identify(&self, source: &RecordSource) -> Option<(ServiceKey, RecordProvenance)> {
@@ -147,12 +166,7 @@ impl ServiceCollector {
                 None => origin.0.title.to_string(),
             },
         };
-        let key = ServiceKey {
-            host: owner.host.clone(),
-            name,
-            id: owner.id.clone().unwrap_or_default(),
-        };
-        Some((key, owner))
+        Some((ServiceKey::new(&owner, name), owner))
     }
 
     fn add_engine(&mut self, engine: EngineContainers) {
@@ -217,7 +231,14 @@ impl ServiceCollector {
         let mut counts = ServiceCounts::default();
         for (key, facts) in self.rows {
             let is_visible = is_authorized || facts.is_public();
-            let item = facts.into_item(is_authorized);
+            let mut item = facts.into_item(is_authorized);
+            // The host that is absent is the member that has listed the item.
+            if item.owner.host != key.host
+                && !matches!(item.state, ServiceState::Absent | ServiceState::Off)
+            {
+                item.owner.host.clone_from(&key.host);
+                item.owner.here = key.host == self.own_host;
+            }
             counts.services += 1;
             counts.needing_look += usize::from(item.needs_look);
             hosts.insert(key.host);

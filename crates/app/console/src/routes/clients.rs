@@ -74,6 +74,8 @@ struct ClientPage<'a> {
     frame: PageLayout,
     device: &'a Device,
     has_counts: bool,
+    /// The sentences about its DNS name.
+    dns_name: Option<String>,
     notes: Vec<String>,
     sections: ClientSections,
 }
@@ -180,10 +182,15 @@ pub async fn client_page(console: &Console, request: &AdminRequest) -> AdminResp
             .client_sections(console, &frame, device, &mut sections)
             .await;
     }
+    let dns_name = match device.identity.name {
+        Some(name) if device.identity.is_name_trusted => console.view.describe_dns_name(name).await,
+        _ => None,
+    };
     AdminResponse::Page(render(&ClientPage {
         frame: frame.with_title(&device.label()),
         device,
         has_counts: has_counts && is_recent,
+        dns_name,
         notes: report.notes,
         sections,
     }))

@@ -1,8 +1,8 @@
 //! The phrases that describe a record and its owner.
 
-use portolan_table::{SourceDetails, SourceKind};
+use portolan_table::{AddressOrigin, SourceDetails, SourceKind};
 
-use super::{RecordItem, RecordProvenance, UnservedRecordReason, kinds};
+use super::{AddressSource, RecordItem, RecordProvenance, UnservedRecordReason, kinds};
 
 impl RecordItem {
     /// Returns the record's state, followed by the reason if it is hidden.
@@ -64,6 +64,34 @@ impl RecordProvenance {
             author: details.author,
             place: details.place,
             link: None,
+            address_origin: details.address_origin.map(|origin| match origin {
+                AddressOrigin::Reported => AddressSource::Reported,
+                AddressOrigin::Neighbor => AddressSource::Neighbor,
+                AddressOrigin::Configured => AddressSource::Configured,
+            }),
+        }
+    }
+
+    /// Returns whether both describe one machine, which two members may list.
+    pub fn is_same_machine(&self, other: &Self) -> bool {
+        self.source_kind().is_external
+            && self.kind == other.kind
+            && self.name == other.name
+            && self.id == other.id
+            && self.place == other.place
+    }
+
+    /// Says where the addresses of a machine were found.
+    pub fn address_sentence(&self) -> Option<&'static str> {
+        match self.address_origin.as_ref()? {
+            AddressSource::Reported => Some("It has reported the address itself."),
+            AddressSource::Neighbor => {
+                Some("The address was found by its MAC address, in the neighbor table.")
+            }
+            AddressSource::Configured => {
+                Some("The address is the fixed one that was entered for it.")
+            }
+            AddressSource::Other(_) => None,
         }
     }
 
@@ -87,6 +115,7 @@ impl RecordProvenance {
             router: self.router.clone(),
             place: self.place.clone(),
             link: None,
+            address_origin: None,
             author: self.author.clone(),
             host: (!self.here).then(|| self.host.clone()),
         };
@@ -102,6 +131,7 @@ impl RecordProvenance {
         let brief = Self {
             here: true,
             file: file_name.map(str::to_owned),
+            place: self.place.clone().filter(|place| *place != self.host),
             ..self.clone()
         };
         brief.short().trim_prefix("the ").to_owned()

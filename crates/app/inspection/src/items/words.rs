@@ -144,6 +144,21 @@ pub enum PoolTargetState {
     Other(String),
 }
 
+/// The place where the addresses of a machine were found.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum AddressSource {
+    /// The machine has reported them.
+    Reported,
+    /// The neighbor table has them for its MAC address.
+    Neighbor,
+    /// They are written in its configuration.
+    Configured,
+    /// A word that this release does not know.
+    #[serde(untagged)]
+    Other(String),
+}
+
 /// The state of an item in the list of services.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]

@@ -6,8 +6,8 @@ use portolan_cluster::Absence;
 use portolan_docker::{ContainerState, WorkloadSummary};
 use portolan_proto::Name;
 use portolan_table::{
-    HiddenRecordReason, HoldReason, ItemFacts, ItemLink, ItemState, RecordRow, RecordServingStatus,
-    RecordSource,
+    HiddenRecordReason, HoldReason, ItemFacts, ItemLink, ItemState, PageUrl, RecordRow,
+    RecordServingStatus, RecordSource,
 };
 
 use super::ServiceItem;
@@ -52,12 +52,17 @@ struct UnservedNames {
 impl ServiceFacts {
     pub(super) fn without_rows(
         owner: RecordProvenance,
+        page: Option<PageUrl>,
         name: &Name,
         state: ServiceState,
         reason: String,
     ) -> Self {
         Self {
             owner,
+            facts: Some(ItemFacts {
+                link: page.map(ItemLink::Page),
+                ..ItemFacts::default()
+            }),
             unserved: Some(UnservedNames::new(name.to_string(), reason, Some(state))),
             ..Self::default()
         }
@@ -149,9 +154,10 @@ impl ServiceFacts {
         }
     }
 
-    /// Returns whether a reader without rights may see it. A container that an engine lists needs a served name.
+    /// Returns whether a reader without rights may see it. A machine, or a container that an engine lists, needs a
+    /// served name.
     pub(super) fn is_public(&self) -> bool {
-        !self.names.is_empty() || self.summary.is_none()
+        !self.names.is_empty() || self.summary.is_none() && !self.owner.source_kind().is_external
     }
 
     pub(super) fn into_item(mut self, is_authorized: bool) -> ServiceItem {

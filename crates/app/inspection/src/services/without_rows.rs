@@ -2,7 +2,7 @@
 
 use portolan_proto::Name;
 use portolan_source::{Inventory, NoRowsReason};
-use portolan_table::{ItemState, LocalSource};
+use portolan_table::{ItemLink, ItemState, LocalSource, PageUrl};
 use serde::{Deserialize, Serialize};
 
 use super::facts::ServiceFacts;
@@ -25,6 +25,9 @@ pub struct ItemWithoutRows {
     why: String,
     /// The sentence that says how it gets the name, unless only `explain` can tell.
     remedy: Option<String>,
+    /// The URL of the page that manages it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    page: Option<String>,
 }
 
 impl ItemWithoutRows {
@@ -43,6 +46,10 @@ impl ItemWithoutRows {
             },
             why,
             remedy,
+            page: match &source.facts().link {
+                Some(ItemLink::Page(url)) => Some(url.as_str().to_owned()),
+                _ => None,
+            },
         }
     }
 }
@@ -70,15 +77,12 @@ impl ServiceCollector {
         } else if owner.here {
             owner.host.clone_from(&self.own_host);
         }
-        let key = ServiceKey {
-            host: owner.host.clone(),
-            name: item.item,
-            id: owner.id.clone().unwrap_or_default(),
-        };
+        let key = ServiceKey::new(&owner, item.item);
+        let page = item.page.as_deref().and_then(PageUrl::new);
         // Another proxy on the same host may serve the name.
         self.rows
             .entry(key)
-            .or_insert_with(|| ServiceFacts::without_rows(owner, &name, item.state, reason));
+            .or_insert_with(|| ServiceFacts::without_rows(owner, page, &name, item.state, reason));
     }
 }
 
@@ -99,6 +103,7 @@ impl ActiveConfigSnapshot {
     fn inventories(&self) -> impl Iterator<Item = &Inventory> {
         self.sources
             .iter()
+            .filter(|source| source.definition.kinds.iter().any(|kind| kind.is_service))
             .filter_map(|source| source.inspector.inventory())
     }
 }

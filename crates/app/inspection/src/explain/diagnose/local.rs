@@ -74,12 +74,15 @@ impl LocalNameFacts {
     /// They also mention addresses that are only served for a while longer, and sources that yield by design.
     pub(super) fn attribution(&self, how: &str) -> String {
         let is_live = |owner: &&RecordProvenance| self.held.iter().all(|(held, _)| held != *owner);
-        let owners: Vec<String> = self
-            .owners
-            .iter()
-            .filter(is_live)
-            .map(RecordProvenance::phrase)
-            .collect();
+        let mut live: Vec<&RecordProvenance> = Vec::new();
+        for owner in self.owners.iter().filter(is_live) {
+            match live.iter_mut().find(|known| owner.is_same_machine(known)) {
+                Some(known) if owner.here => *known = owner,
+                Some(_) => {}
+                None => live.push(owner),
+            }
+        }
+        let owners: Vec<String> = live.iter().map(|owner| owner.phrase()).collect();
         let mut sentences = match owners.len() {
             0 => Vec::new(),
             _ => vec![format!(
@@ -87,6 +90,9 @@ impl LocalNameFacts {
                 join_abridged(&owners, MAX_VALUES)
             )],
         };
+        if let [only] = live[..] {
+            sentences.extend(only.address_sentence().map(str::to_owned));
+        }
         sentences.extend(self.describe_generated());
         sentences.extend(self.without_tls.iter().take(MAX_VALUES).map(|site| {
             let site = capitalize(&site.phrase());

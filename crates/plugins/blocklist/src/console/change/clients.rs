@@ -85,6 +85,10 @@ impl ChangeRequest {
             );
         }
 
+        if let Some(sentences) = self.console.view.describe_dns_name(name).await {
+            notes += &format!(" {sentences}");
+        }
+
         // A device that gets the name may have been a part of another client's range.
         let groups = devices
             .iter()
