@@ -272,6 +272,7 @@ fn every_variable_is_tested_and_documented() -> std::io::Result<()> {
         "builtin/cluster/src/directive",
         "builtin/docker/src/directive",
         "builtin/files/src",
+        "builtin/proxmox/src",
         "builtin/proxies/src",
         "plugins/publish/src/setup",
     ] {

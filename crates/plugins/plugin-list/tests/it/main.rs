@@ -22,6 +22,7 @@ mod imports;
 mod keys;
 mod lint;
 mod long_words;
+mod machines;
 mod misplaced_secrets;
 mod never_panics;
 mod pipeline;

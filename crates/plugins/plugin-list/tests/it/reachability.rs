@@ -78,6 +78,7 @@ fn a_block_answers_if_one_of_its_stages_does() {
             "view" => "all",
             "timeouts" => "{\n idle 10s\n }",
             "tls" => "self",
+            "proxmox" => "pve1 {\n token_file tests/it/proxmox.token\n }",
             "proxy-names" => "/tmp",
             "traefik-externals" => "{\n host_ip 192.0.2.1\n directory /tmp\n }",
             _ => "",

@@ -43,6 +43,7 @@ const REQUIRED: &[(&str, &str, &[&str])] = &[
     ),
     ("publish", "cloudflare", &["owner me"]),
     ("publish", "gandi", &["owner me"]),
+    ("proxmox", "192.0.2.53", &["token_file one.token"]),
     ("proxy-names", "sites", &[]),
     ("secondary", "example.org", &["transfer from 192.0.2.53"]),
     ("template", "IN A", &[]),
@@ -82,6 +83,13 @@ const VALUES: &[[&str; 2]] = &[
     ["unix:///one", "unix:///two"],
     ["{service}.one.example.org", "{service}.two.example.org"],
     ["one.conf", "two.conf"],
+    ["one.token", "two.token"],
+    ["one.pem", "two.pem"],
+    ["{name}.one.example.org", "{name}.two.example.org"],
+    [
+        "1111111111111111111111111111111111111111111111111111111111111111",
+        "2222222222222222222222222222222222222222222222222222222222222222",
+    ],
     ["one-%{record_type}.", "two-%{record_type}."],
     ["-one-%{record_type}", "-two-%{record_type}"],
     ["\"one 60 IN A 192.0.2.1\"", "\"two 60 IN A 192.0.2.2\""],
@@ -122,6 +130,7 @@ const ALL_APPLY: &[&str] = &[
     "docker-cluster",
     "header",
     "k8s_gateway",
+    "proxmox",
     "proxy-names",
     "proxyproto",
     "publish",
@@ -238,11 +247,16 @@ struct Fixture(TempDir);
 impl Fixture {
     fn new() -> Self {
         let directory = TempDir::new().expect("a directory");
-        for (name, letter) in [("one", "B"), ("two", "C")] {
+        for (name, letter, certificate) in [
+            ("one", "B", include_str!("one.pem")),
+            ("two", "C", include_str!("two.pem")),
+        ] {
             let secret = format!("{}A=", letter.repeat(42));
             let key = format!("key \"{name}\" {{ algorithm hmac-sha256; secret \"{secret}\"; }};");
             let path = directory.path().join(name);
             fs::write(path.with_extension("conf"), key).expect("a key file");
+            fs::write(path.with_extension("pem"), certificate).expect("a certificate");
+            fs::write(path.with_extension("token"), format!("a@pve!b={name}")).expect("a token");
             fs::write(&path, secret).expect("a secret file");
             fs::set_permissions(path, fs::Permissions::from_mode(0o600)).expect("a private file");
         }
