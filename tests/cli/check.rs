@@ -5,6 +5,7 @@ use std::path::Path;
 
 use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
+use portolan_testkit::proxmox::FakeProxmox;
 use portolan_testkit::wait::eventually;
 use portolan_testkit::{http, program};
 
@@ -222,6 +223,8 @@ fn every_example_of_the_documentation_is_valid() -> anyhow::Result<()> {
                     ("portolan.key", KEYS),
                     ("keys.conf", &crate::dynupdate::fixture::key_file()),
                     ("token", "example"),
+                    ("lab.token", FakeProxmox::TOKEN),
+                    ("attic.token", FakeProxmox::TOKEN),
                 ],
             )?;
             ensure!(

@@ -10,6 +10,7 @@ use portolan_testkit::etcd::EtcdCluster;
 use portolan_testkit::kubernetes::FakeKubernetes;
 use portolan_testkit::process::Signal;
 use portolan_testkit::program::require;
+use portolan_testkit::proxmox::FakeProxmox;
 use portolan_testkit::upstream::{FakeUpstream, ReplyBuilder};
 
 use super::fixture::BINARY;
@@ -63,6 +64,7 @@ fn stanza_for(name: &str, upstream: &str, key: &DnssecKeyFiles, etcd: &EtcdClust
         "timeouts" => block("idle 10s"),
         "tls" => "tls self".to_owned(),
         "transfer" => block("to *"),
+        "proxmox" => block("names {name}.example"),
         "proxy-names" => "proxy-names . {\naddress 192.0.2.9\n}".to_owned(),
         "traefik-externals" => block("host_ip 192.0.2.9\ndirectory .\nfallthrough"),
         "view" => "view all {\nexpr client_ip() != '192.0.2.255'\n}".to_owned(),
@@ -98,7 +100,12 @@ fn timing_a_hundred_reloads_of_every_directive_lose_nothing() -> anyhow::Result<
     ensure!(lines.len() > 30, "{lines:?}");
     let corefile = format!(".:@dns {{\n{}\n}}\n", lines.join("\n"));
     let kubernetes = FakeKubernetes::start()?;
-    let server = TestServer::start_with(&corefile, |launch, _| {
+    let proxmox = FakeProxmox::start()?;
+    proxmox.add_container(100, "guest", "192.0.2.8");
+    let server = TestServer::start_with(&corefile, |mut launch, _| {
+        for (name, value) in proxmox.variables() {
+            launch = launch.env(name, &value);
+        }
         launch
             .args(["-log-format", "text"])
             .file("zone", ZONE)
@@ -111,6 +118,9 @@ fn timing_a_hundred_reloads_of_every_directive_lose_nothing() -> anyhow::Result<
     server
         .ports
         .await_address("www.etcd.example", [192, 0, 2, 7])?;
+    server
+        .ports
+        .await_address("guest.example", [192, 0, 2, 8])?;
     let names = [
         "hosts",
         "pool",
@@ -119,6 +129,7 @@ fn timing_a_hundred_reloads_of_every_directive_lose_nothing() -> anyhow::Result<
         "www.file",
         "www.auto",
         "www.etcd",
+        "guest",
         "forwarded",
     ];
     let plan = LoadPlan {

@@ -148,11 +148,15 @@ fn the_recipe_for_a_refused_type_keeps_the_public_names() -> anyhow::Result<()> 
 
 #[test]
 fn each_diff_of_the_recipes_fits_the_home_set_up() -> anyhow::Result<()> {
-    let diffs: Vec<_> = [RECIPES, include_str!("../../docs/guides/proxy.md")]
-        .into_iter()
-        .flat_map(|page| page.split("\n## "))
-        .filter_map(|section| fenced(section, "diff").ok())
-        .collect();
+    let diffs: Vec<_> = [
+        RECIPES,
+        include_str!("../../docs/guides/proxy.md"),
+        include_str!("../../docs/guides/machines.md"),
+    ]
+    .into_iter()
+    .flat_map(|page| page.split("\n## "))
+    .filter_map(|section| fenced(section, "diff").ok())
+    .collect();
     ensure!(!diffs.is_empty(), "the recipes have no diff");
     for diff in diffs {
         apply(diff, include_str!("../../deploy/home/Corefile"))?;

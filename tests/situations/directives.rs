@@ -12,6 +12,7 @@ use portolan_testkit::etcd::EtcdCluster;
 use portolan_testkit::kubernetes::FakeKubernetes;
 use portolan_testkit::kubernetes::objects::ingress;
 use portolan_testkit::process::free_port;
+use portolan_testkit::proxmox::FakeProxmox;
 use portolan_testkit::tls::PemIdentity;
 use portolan_testkit::upstream::ReplyBuilder;
 use portolan_testkit::wait::eventually;
@@ -64,6 +65,7 @@ directives! {
     "blocklist" => blocklist,
     "cache" => cache,
     "custom-records" => custom_records "needs dig" "needs root, dig",
+    "device-names" => device_names "needs dig" "needs root, dig",
     "dnssec" => dnssec "needs dig" "needs root, dig",
     "dnstap" => dnstap "needs dig" "needs root, dig",
     "docker-cluster" => docker_cluster,
@@ -74,6 +76,7 @@ directives! {
     "hosts" => hosts,
     "k8s_gateway" => k8s_gateway,
     "pool" => pool,
+    "proxmox" => proxmox,
     "proxy-names" => proxy_names,
     "publish" => publish "needs python" "needs root, python",
     "querylog" => querylog "needs dig" "needs root, dig",
@@ -192,6 +195,26 @@ fn custom_records(it: &mut Instance) -> anyhow::Result<String> {
     ))
 }
 
+fn device_names(it: &mut Instance) -> anyhow::Result<String> {
+    // All blocks know the same clients, so each instance names another one.
+    let number = it.address.octets()[3];
+    let name = format!("nas{number}");
+    let address = format!("198.51.100.{number}");
+    it.effect = Some(Box::new(move |client| {
+        let socket = format!("portolan/{}", client.server.ports.dns);
+        run(&["client", "set", &name, &address, "--at", &socket], &[])?.ensure_code(0)?;
+        eventually(|| {
+            let output = client.dig(&[&format!("{name}.example.org")])?;
+            ensure!(output.contains(&address), "{output}");
+            Ok(())
+        })
+    }));
+    Ok(format!(
+        "device-names {{name}}.example.org\nblocklist\n{}",
+        forward(it)?
+    ))
+}
+
 fn dnssec(it: &mut Instance) -> anyhow::Result<String> {
     let key = it.write("key.pem", &PemIdentity::self_signed(&[NAME])?.key)?;
     it.expect_dig(&["+dnssec", NAME], "RRSIG".to_owned());
@@ -291,6 +314,19 @@ fn pool(it: &mut Instance) -> anyhow::Result<String> {
         "pool {NAME} {{\ntarget 127.0.1.9\nbackup {}\ncheck tcp {port}\ninterval 1s\nfall 1\n}}",
         it.address
     ))
+}
+
+fn proxmox(it: &mut Instance) -> anyhow::Result<String> {
+    let api = FakeProxmox::start()?;
+    api.add_container(100, "www", &it.address.to_string());
+    let token = it.write("token", FakeProxmox::TOKEN)?;
+    let lines = format!(
+        "proxmox {} {{\ntoken_file {token}\nfingerprint {}\nnames {{name}}.example.org\n}}",
+        api.url(),
+        api.fingerprint()
+    );
+    it.peers.push(Box::new(api));
+    Ok(lines)
 }
 
 fn proxy_names(it: &mut Instance) -> anyhow::Result<String> {

@@ -28,7 +28,7 @@ pub(super) const GONE: &str = "NXDomain";
 pub(super) const COMPACT_DENIAL: &str = "NoError";
 
 /// Names whose answers never change. `#` is replaced with another number in each query.
-const STABLE_ANSWERS: [(&str, &str); 12] = [
+const STABLE_ANSWERS: [(&str, &str); 13] = [
     ("localhost", "127.0.0.1"),
     ("nas.example", "192.0.2.1"),
     ("nas.example.org", "192.0.2.1"),
@@ -38,6 +38,7 @@ const STABLE_ANSWERS: [(&str, &str); 12] = [
     ("wan.example.org", "192.0.2.7"),
     ("tv.example.org", "192.0.2.9"),
     ("www.etcd.example", "192.0.2.8"),
+    ("wiki.guests.example", "192.0.2.104"),
     ("erratic.example", "192.0.2.53"),
     ("blocked.example", "Refused"),
     ("n#.example.org", GONE),

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use portolan_testkit::etcd::EtcdCluster;
 use portolan_testkit::kubernetes::FakeKubernetes;
 use portolan_testkit::process::TestProcess;
+use portolan_testkit::proxmox::FakeProxmox;
 use portolan_testkit::servers;
 use tempfile::NamedTempFile;
 
@@ -26,7 +27,7 @@ const SECONDARIES: [(PeerKind, u16, u16); 3] = [
 ];
 
 /// The external servers that start before the members: upstreams, a primary, DNS providers, pool
-/// targets and Kubernetes.
+/// targets, Kubernetes and Proxmox.
 pub(super) struct ExternalServices {
     /// Two dnsmasq upstreams.
     pub(super) upstreams: [TestProcess; 2],
@@ -41,6 +42,7 @@ pub(super) struct ExternalServices {
     pub(super) kubernetes: FakeKubernetes,
     /// The kubeconfig for `kubernetes`.
     kubeconfig: NamedTempFile,
+    proxmox: FakeProxmox,
     /// The etcd with the keys of `etcd.example`.
     etcd: EtcdCluster,
     /// The HTTP service that reports the public address.
@@ -61,6 +63,8 @@ impl ExternalServices {
         std::fs::write(&kubeconfig, kubernetes.kubeconfig())?;
         let etcd = EtcdCluster::start(1)?;
         etcd.put("/skydns/example/etcd/www", r#"{"host":"192.0.2.8"}"#)?;
+        let proxmox = FakeProxmox::start()?;
+        proxmox.add_container(104, "wiki", "192.0.2.104");
         Ok(Self {
             upstreams: [upstream(5401)?, upstream(5402)?],
             primary: PeerKind::Knot.primary(&copied, &member::zone(1), member::addr(1))?,
@@ -72,6 +76,7 @@ impl ExternalServices {
             ],
             kubernetes,
             kubeconfig,
+            proxmox,
             etcd,
             _echo: echo,
             key: DnssecKeyFiles::recommended()?,
@@ -85,7 +90,7 @@ impl ExternalServices {
             .filter(|(.., primary)| *primary == number)
             .map(|(_, port, _)| format!("127.0.0.1:{port}"))
             .collect();
-        vec![
+        let mut variables = vec![
             ("SECONDARIES", own.join(" ")),
             ("SECRET", SECRET.to_owned()),
             ("PORTOLAN_RFC2136_SECRET", SECRET.to_owned()),
@@ -98,7 +103,9 @@ impl ExternalServices {
                 "PROVIDERS",
                 format!("http://127.0.0.1:{}", self.providers.port),
             ),
-        ]
+        ];
+        variables.extend(self.proxmox.variables());
+        variables
     }
 }
 
