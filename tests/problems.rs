@@ -12,6 +12,7 @@ mod listeners;
 mod pools;
 mod process;
 mod proxies;
+mod proxmox;
 mod publish;
 mod routing;
 mod state;
