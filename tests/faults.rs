@@ -8,6 +8,7 @@ mod guards;
 mod host;
 mod known_hosts;
 mod memory;
+mod proxmox;
 mod proxy_facts;
 mod recovery;
 mod rows;

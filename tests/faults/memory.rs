@@ -7,6 +7,7 @@ mod fixture;
 mod growth;
 mod inputs;
 mod lists;
+mod machines;
 mod maxima;
 mod shortage;
 

@@ -10,6 +10,7 @@ use portolan_testkit::wait::eventually;
 use super::containers::{ContainerNames, EarlierNames};
 use super::host::Host;
 use super::known_hosts::{HostNames, KnownHosts};
+use super::proxmox::ProxmoxCa;
 use super::proxy_facts::ProxyFacts;
 use super::sightings::Sightings;
 use super::sites::ProxySites;
@@ -60,6 +61,7 @@ stores! {
     earlier_names => EarlierNames "needs mounts, faketime",
     proxy_facts => ProxyFacts "needs mounts, faketime",
     proxy_sites => ProxySites "needs mounts, faketime",
+    proxmox_ca => ProxmoxCa "needs mounts, faketime",
 }
 
 /// Something that the server keeps on a disk.

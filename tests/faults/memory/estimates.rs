@@ -167,6 +167,12 @@ fn the_estimate_of_sites_in_their_own_files_is_close() -> anyhow::Result<()> {
 
 #[test]
 #[ignore = "needs cgroups, cpu-time"]
+fn the_estimate_of_proxmox_guests_is_close() -> anyhow::Result<()> {
+    compare(250, false, inputs::guests)
+}
+
+#[test]
+#[ignore = "needs cgroups, cpu-time"]
 fn the_estimate_of_server_blocks_is_close() -> anyhow::Result<()> {
     compare(250, false, |count| Ok(inputs::server_blocks(count)))
 }

@@ -8,6 +8,7 @@ use portolan_testkit::etcd::EtcdCluster;
 use portolan_testkit::kubernetes::FakeKubernetes;
 use portolan_testkit::kubernetes::objects::ingress;
 use portolan_testkit::process::free_port;
+use portolan_testkit::proxmox::{FakeProxmox, TOKEN};
 use portolan_testkit::tls::private_key_pem;
 use serde_json::{Value, json};
 
@@ -279,6 +280,25 @@ pub(super) fn etcd_keys(count: u32) -> anyhow::Result<Input> {
     }
     let directives = format!("etcd example.org {{;{};}}", etcd.endpoint_property());
     Ok(Input::new(&directives).serving(&name(count)).kept_in(etcd))
+}
+
+/// Running containers of a Proxmox cluster, each with one name.
+pub(super) fn guests(count: u32) -> anyhow::Result<Input> {
+    let proxmox = FakeProxmox::start()?;
+    for number in 1..=count {
+        let address = address(number).to_string();
+        proxmox.add_container(100 + number, &format!("h{number}"), &address);
+    }
+    Ok(guests_of(&proxmox).serving(&name(count)).kept_in(proxmox))
+}
+
+pub(super) fn guests_of(proxmox: &FakeProxmox) -> Input {
+    let directives = format!(
+        "proxmox {} {{;token_file @files/proxmox.token;fingerprint {};names {{name}}.example.org;}}",
+        proxmox.url(),
+        proxmox.fingerprint()
+    );
+    Input::new(&directives).file("proxmox.token", TOKEN)
 }
 
 /// Sites of nginx, in files of 100 each.

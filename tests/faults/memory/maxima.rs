@@ -217,6 +217,7 @@ fn the_most_containers_objects_and_keys_are_served_or_refused() -> anyhow::Resul
     survive("containers", &inputs::containers(65_536)?)?;
     survive("services", &inputs::services(16_384)?)?;
     survive("Kubernetes objects", &inputs::ingresses(65_536)?)?;
+    survive("Proxmox guests", &inputs::guests(3_000)?)?;
     survive("keys in etcd", &inputs::etcd_keys(250_000)?).map(drop)
 }
 
