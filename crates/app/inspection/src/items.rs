@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 pub use self::cause::AnswerCause;
 use self::problem::ServerProblemItem;
 pub use self::words::{
-    AddressSource, ClientNameOrigin, ExplanationStepResult, NameChangeKind, PoolTargetState,
+    AddressOriginWord, ClientNameOrigin, ExplanationStepResult, NameChangeKind, PoolTargetState,
     PublicationState, RecordState, ServerState, ServiceState, UnservedRecordReason,
 };
 
@@ -218,7 +218,7 @@ pub struct RecordProvenance {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("enum" = ["reported", "neighbor", "configured"]))]
     #[schemars(with = "String")]
-    pub address_origin: Option<AddressSource>,
+    pub address_origin: Option<AddressOriginWord>,
 }
 
 /// The addition or removal of a name, as listed in the API.

@@ -8,7 +8,7 @@ use portolan_clients::{ClientId, ClientName, DeviceLocation, MacAddress, Neighbo
 use portolan_household::client::Client;
 use portolan_proto::Name;
 use portolan_source::Item;
-use portolan_source::machines::{Machine, MachineNaming, NoAddress};
+use portolan_source::machines::{Machine, MachineNaming, NoAddress, is_usable};
 use portolan_table::{AddressOrigin, ItemFacts, LocalSource, TableLayerId};
 
 use crate::words::{DEVICE, GROUP};
@@ -100,7 +100,7 @@ impl Device {
                 ClientId::Network(_) => {}
             }
         }
-        given.retain(|address| !is_only_on_link(*address));
+        given.retain(|address| is_usable(*address));
         macs.sort_unstable();
         let id: Vec<_> = macs.iter().map(ToString::to_string).collect();
         Self {
@@ -151,14 +151,6 @@ impl Device {
                 "It is found within seconds of sending a query to Portolan over IPv4, from the same network.",
             )
         })
-    }
-}
-
-/// Returns whether an address is of no use in a record, because other hosts cannot reach the device by it alone.
-fn is_only_on_link(address: IpAddr) -> bool {
-    match address {
-        IpAddr::V6(address) if address.is_unicast_link_local() => true,
-        _ => address.is_loopback() || address.is_unspecified(),
     }
 }
 

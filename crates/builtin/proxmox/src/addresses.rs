@@ -3,6 +3,7 @@
 use std::net::{IpAddr, Ipv6Addr};
 
 use portolan_clients::MacAddress;
+use portolan_source::machines::is_usable;
 
 use crate::cards::GuestConfig;
 
@@ -45,16 +46,6 @@ pub(crate) fn usable(addresses: impl IntoIterator<Item = IpAddr>) -> Vec<IpAddr>
     usable.dedup();
     usable.truncate(MAX_ADDRESSES);
     usable
-}
-
-fn is_usable(address: IpAddr) -> bool {
-    let is_special = match address {
-        IpAddr::V4(address) => address.is_link_local() || address.is_broadcast(),
-        IpAddr::V6(address) => {
-            address.is_unicast_link_local() || address.to_ipv4_mapped().is_some()
-        }
-    };
-    !(is_special || address.is_unspecified() || address.is_loopback() || address.is_multicast())
 }
 
 /// Returns whether an address that is not configured will stay. Proxmox does not mark temporary addresses

@@ -11,7 +11,7 @@ use portolan_runtime::Tasks;
 use tokio::time::timeout;
 use tokio_rustls::rustls::ClientConfig;
 
-use crate::replies::InvalidReply;
+use crate::replies::{InvalidReply, ReplyLimit};
 use crate::token::ApiToken;
 use crate::trust::UntrustedCertificate;
 
@@ -49,7 +49,6 @@ pub(crate) enum ApiError {
 /// The time for a whole request. Proxmox takes 3 s to give up on an agent, and 30 s for a node that hangs.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 
-const MAX_RESPONSE_BYTES: usize = 8 << 20;
 const MAX_REASON_BYTES: usize = 200;
 
 impl NodeApi {
@@ -82,7 +81,7 @@ impl NodeApi {
             .map_err(HttpError::from)?;
         let response = self.client.send(request).await?;
         match response.status().as_u16() {
-            200 => Ok(read_body(response.into_body(), MAX_RESPONSE_BYTES).await?),
+            200 => Ok(read_body(response.into_body(), ReplyLimit::LIST.bytes).await?),
             401 => Err(ApiError::TokenRefused),
             403 => Err(ApiError::Forbidden),
             595 | 596 => Err(ApiError::NodeUnreachable),
@@ -109,7 +108,7 @@ impl From<HttpError> for ApiError {
             HttpError::Io(cause) if let Some(untrusted) = UntrustedCertificate::find(cause) => {
                 Self::Untrusted(untrusted.clone())
             }
-            HttpError::BodyTooLarge(limit) => Self::Invalid(InvalidReply::TooLarge(*limit)),
+            HttpError::BodyTooLarge(_) => Self::Invalid(InvalidReply::TooLarge),
             _ => Self::Connection(error),
         }
     }

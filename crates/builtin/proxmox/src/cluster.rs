@@ -3,7 +3,7 @@
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -109,6 +109,19 @@ impl Cluster {
                 .unwrap_or_else(|| Guest::new(listed.clone()));
             guest.take_entry(listed, &last_known, now);
             self.guests.insert(guest.listed.id, guest);
+        }
+
+        // Only a request about a guest could show that a node is back.
+        let asked: BTreeSet<_> = self
+            .visitable()
+            .map(|(guest, ..)| Arc::clone(&guest.listed.node))
+            .collect();
+        for (_, node) in self
+            .nodes
+            .iter_mut()
+            .filter(|(name, _)| !asked.contains(*name))
+        {
+            node.retry_at = None;
         }
     }
 

@@ -128,7 +128,10 @@ impl RunningGuest {
     /// Returns a key that is lowest for the guest whose visit is most urgent.
     pub(crate) fn urgency(&self, guest: &ListedGuest) -> impl Ord + use<> {
         (
-            self.outcome == VisitOutcome::AgentSilent,
+            matches!(
+                self.outcome,
+                VisitOutcome::AgentSilent | VisitOutcome::Failed(_)
+            ),
             guest.uptime >= BOOT_TIME,
             self.outcome != VisitOutcome::Pending,
             self.due,

@@ -33,7 +33,13 @@ const OTHER_WAYS: &str = "Without its agent, a VM is found once it uses this DNS
 
 impl ItemSettings {
     /// Returns the items of the nodes, and then those of the guests by their IDs. Their links begin with `url`.
-    pub(crate) fn list(&self, cluster: &Cluster, url: &str) -> ItemList<Vec<Item>> {
+    /// `last_known` returns the item that the inventory would keep for a machine that is in doubt.
+    pub(crate) fn list(
+        &self,
+        cluster: &Cluster,
+        url: &str,
+        last_known: impl Fn(&LocalSource) -> Option<Item>,
+    ) -> ItemList<Vec<Item>> {
         let nodes = cluster
             .nodes
             .keys()
@@ -43,11 +49,17 @@ impl ItemSettings {
             .values()
             .map(|guest| self.guest(cluster, guest, url));
         let mut items = self.naming.items(self.layer);
+        let item_of = |machine| {
+            let item = items.item(machine)?;
+            if item.is_in_doubt
+                && let Some(kept) = last_known(&item.source)
+            {
+                items.reserve_names(kept);
+            }
+            Some(item)
+        };
         ItemList {
-            items: nodes
-                .chain(guests)
-                .filter_map(|machine| items.item(machine))
-                .collect(),
+            items: nodes.chain(guests).filter_map(item_of).collect(),
             reached: if cluster.is_visited() {
                 LoadState::Complete
             } else {

@@ -1,10 +1,11 @@
-//! The problems of a cluster. Their subject is its first URL, by which `explain` finds them.
+//! The problems of a cluster. Unless one is about a node, its subject is the first URL, by which `explain` finds it.
 
 use portolan_problems::{Problem, ProblemKind, ProblemReporter};
 
 use crate::api::ApiError;
 use crate::cluster::{Cluster, NodeAbsence};
 use crate::directive::PLUGIN;
+use crate::replies::ClusterStatus;
 
 const AWAY: ProblemKind = ProblemKind::warning("proxmox_away");
 const UNTRUSTED: ProblemKind = ProblemKind::warning("proxmox_untrusted");
@@ -57,10 +58,11 @@ pub(crate) fn outage(group: &str, url: &str, error: &ApiError) -> Problem {
 
 /// Raises the problems of the nodes about which nothing is known, and clears the others.
 pub(crate) fn report_nodes(reporter: &ProblemReporter, group: &str, cluster: &Cluster) {
-    let lacks_quorum = cluster
-        .status
-        .as_ref()
-        .is_some_and(|status| status.lacks_quorum);
+    let lacks_quorum = ClusterStatus::denies_quorum(cluster.status.as_ref());
+    reporter.replace(
+        FORBIDDEN,
+        cluster.status.is_none().then(|| nodes_forbidden(group)),
+    );
     reporter.replace(NO_QUORUM, lacks_quorum.then(|| no_quorum(group)));
     let away = cluster
         .nodes
@@ -71,8 +73,20 @@ pub(crate) fn report_nodes(reporter: &ProblemReporter, group: &str, cluster: &Cl
 
 /// Clears the problems of the nodes, which an outage replaces.
 pub(crate) fn clear_nodes(reporter: &ProblemReporter) {
-    reporter.replace(NO_QUORUM, []);
-    reporter.replace(NODE_AWAY, []);
+    for kind in [FORBIDDEN, NO_QUORUM, NODE_AWAY] {
+        reporter.replace(kind, []);
+    }
+}
+
+fn nodes_forbidden(group: &str) -> Problem {
+    Problem::new(
+        FORBIDDEN,
+        group,
+        format!("The token may not see the nodes at {group}."),
+    )
+    .with_detail("They get no names, or keep their last ones. The guests are not affected.")
+    .with_remedy("Give its user the right Sys.Audit on the path /.")
+    .with_plugin(PLUGIN)
 }
 
 fn no_quorum(group: &str) -> Problem {

@@ -68,10 +68,17 @@ pub(crate) struct ClusterStatus {
 pub(crate) enum InvalidReply {
     #[error("the response is not that of the API of Proxmox VE")]
     Malformed,
-    #[error("the response is larger than {0} bytes")]
-    TooLarge(usize),
+    #[error("the response is too large")]
+    TooLarge,
     #[error("there are more than {MAX_GUESTS} guests and nodes")]
     TooManyGuests,
+}
+
+/// The maximum size of a reply. An object or array takes far more memory than its text.
+#[derive(Clone, Copy)]
+pub(crate) struct ReplyLimit {
+    pub(crate) bytes: usize,
+    objects: usize,
 }
 
 pub(crate) const MAX_GUESTS: usize = 10_000;
@@ -146,7 +153,10 @@ pub(crate) type ReportedAddresses = Vec<(MacAddress, IpAddr)>;
 /// Reads `/cluster/resources`. Guests with `exclude_tag` are marked.
 pub(crate) fn resources(body: &[u8], exclude_tag: &str) -> Result<ResourceList, InvalidReply> {
     let mut list = ResourceList::default();
-    for resource in valid(data::<Vec<Entry<Resource>>>(body)?) {
+    for resource in valid(limited_data::<Vec<Entry<Resource>>>(
+        body,
+        ReplyLimit::LIST,
+    )?) {
         if resource.kind != "node" {
             list.guests.extend(resource.guest(exclude_tag));
         } else if let Some(node) = node_name(&resource.node) {
@@ -177,11 +187,17 @@ pub(crate) fn status(body: &[u8]) -> Result<ClusterStatus, InvalidReply> {
     Ok(status)
 }
 
-/// Reads `/access/permissions`, and returns whether the token may see any guest. The value of a right only says
-/// whether it propagates.
+/// Reads `/access/permissions`, and returns whether the token may see any guest. The value of a right says
+/// whether it applies below its path.
 pub(crate) fn may_see_guests(body: &[u8]) -> Result<bool, InvalidReply> {
-    let paths: BTreeMap<String, BTreeMap<String, IgnoredAny>> = data(body)?;
-    Ok(paths.values().any(|rights| rights.contains_key("VM.Audit")))
+    let paths: BTreeMap<String, BTreeMap<String, Value>> = data(body)?;
+    Ok(paths.iter().any(
+        |(path, rights)| match (path.as_str(), rights.get("VM.Audit")) {
+            (_, None) => false,
+            ("/" | "/vms", Some(propagates)) => number(propagates) == Some(1),
+            (path, Some(_)) => path.starts_with("/vms/") || path.starts_with("/pool"),
+        },
+    ))
 }
 
 /// Reads `/nodes/NODE/certificates/info`, and returns the certificate of the cluster's CA.
@@ -209,8 +225,16 @@ pub(crate) fn interfaces(
     }))
 }
 
-/// Reads the field `data` of a reply.
+/// Reads the field `data` of any reply but the list.
 pub(crate) fn data<T: DeserializeOwned>(body: &[u8]) -> Result<T, InvalidReply> {
+    limited_data(body, ReplyLimit::OTHER)
+}
+
+fn limited_data<T: DeserializeOwned>(body: &[u8], limit: ReplyLimit) -> Result<T, InvalidReply> {
+    let objects = body.iter().filter(|octet| matches!(octet, b'{' | b'['));
+    if body.len() > limit.bytes || objects.count() > limit.objects {
+        return Err(InvalidReply::TooLarge);
+    }
     serde_json::from_slice::<Reply<T>>(body)
         .map(|reply| reply.data)
         .map_err(|_| InvalidReply::Malformed)
@@ -219,6 +243,27 @@ pub(crate) fn data<T: DeserializeOwned>(body: &[u8]) -> Result<T, InvalidReply> 
 /// Parses an address that may have a prefix length.
 pub(crate) fn parse_address(text: &str) -> Option<IpAddr> {
     text.split('/').next()?.parse().ok()
+}
+
+impl ReplyLimit {
+    /// The limit of the list, which also has an entry for each storage of each node.
+    pub(crate) const LIST: Self = Self {
+        bytes: 8 << 20,
+        objects: 2 * MAX_GUESTS,
+    };
+
+    /// The limit of the other replies. A guest decides what its agent says.
+    const OTHER: Self = Self {
+        bytes: 512 << 10,
+        objects: 8_000,
+    };
+}
+
+impl ClusterStatus {
+    /// Returns whether a status is known, and says that the quorum is lost.
+    pub(crate) fn denies_quorum(status: Option<&Self>) -> bool {
+        status.is_some_and(|status| status.lacks_quorum)
+    }
 }
 
 impl<T> Entry<T> {

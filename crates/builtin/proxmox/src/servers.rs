@@ -42,8 +42,9 @@ struct ReadStatus {
 /// The longest time between requests for the status.
 const STATUS_INTERVAL: Duration = Duration::from_mins(2);
 
-/// The time between requests for the CA.
+/// The time between requests for the CA, and the time after one that has failed.
 const AUTHORITY_INTERVAL: Duration = Duration::from_hours(24);
+const AUTHORITY_RETRY_DELAY: Duration = Duration::from_mins(15);
 
 impl Servers {
     pub(crate) fn new(settings: &Proxmox, trust: Arc<ClusterTrust>, tasks: &Tasks) -> Self {
@@ -85,7 +86,12 @@ impl Servers {
         let (index, result) = best;
         let listing = result.map_err(|error| (&self.apis[index], error))?;
         self.current.store(index, Ordering::Relaxed);
-        self.refresh_authority().await;
+        let local_node = listing
+            .1
+            .as_ref()
+            .and_then(|status| status.local_node.as_deref());
+        self.refresh_authority(local_node.unwrap_or("localhost"))
+            .await;
         Ok(listing)
     }
 
@@ -112,13 +118,20 @@ impl Servers {
             && last.url == api.url
             && last.nodes == list.nodes
             && now < last.expires
-            && !lacks_quorum(last.status.as_ref())
+            && !ClusterStatus::denies_quorum(last.status.as_ref())
         {
             return Ok(last.status.clone());
         }
-        let status = match api.get("/cluster/status").await {
+        let response = api.get("/cluster/status").await;
+        let status = match response.and_then(|body| Ok(replies::status(&body)?)) {
+            Ok(status) => Some(status),
             Err(ApiError::Forbidden) => None,
-            response => Some(replies::status(&response?)?),
+            // Silent agents can hold up this route, and the list is good all the same.
+            Err(error) => {
+                let last = self.last_status.lock();
+                let of_server = last.as_ref().filter(|last| last.url == api.url);
+                return of_server.map(|last| last.status.clone()).ok_or(error);
+            }
         };
         *self.last_status.lock() = Some(ReadStatus {
             status: status.clone(),
@@ -129,23 +142,24 @@ impl Servers {
         Ok(status)
     }
 
-    async fn refresh_authority(&self) {
+    async fn refresh_authority(&self, node: &str) {
         let now = clock::now();
         let is_due = self.authority_due.lock().is_none_or(|due| now >= due);
-        if !is_due || !self.trust.has_fingerprint() {
+        if !is_due || !self.trust.has_matched() {
             return;
         }
-        let response = self
-            .current()
-            .get("/nodes/localhost/certificates/info")
-            .await;
+        let path = format!("/nodes/{node}/certificates/info");
+        let response = self.current().get(&path).await;
         let delay = match response.and_then(|body| Ok(replies::cluster_authority(&body)?)) {
             Ok(pem) if self.trust.accept_authority(&pem) => {
                 self.tasks
                     .spawn(Arc::clone(&self.trust).store_authority(pem));
                 AUTHORITY_INTERVAL
             }
-            _ => STATUS_INTERVAL,
+            result => {
+                tracing::debug!(error = ?result.err(), "cannot get the CA of Proxmox");
+                AUTHORITY_RETRY_DELAY
+            }
         };
         *self.authority_due.lock() = Some(now + delay);
     }
@@ -164,11 +178,7 @@ fn rank(result: &Result<Listing, ApiError>) -> Rank {
     match result {
         Err(ApiError::Connection(_) | ApiError::Timeout) => Rank::Silent,
         Err(_) => Rank::Refused,
-        Ok((_, status)) if lacks_quorum(status.as_ref()) => Rank::WithoutQuorum,
+        Ok((_, status)) if ClusterStatus::denies_quorum(status.as_ref()) => Rank::WithoutQuorum,
         Ok(_) => Rank::Quorate,
     }
-}
-
-fn lacks_quorum(status: Option<&ClusterStatus>) -> bool {
-    status.is_some_and(|status| status.lacks_quorum)
 }

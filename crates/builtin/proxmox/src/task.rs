@@ -7,7 +7,7 @@ use portolan_clients::{NeighborReader, NeighborView};
 use portolan_problems::{Problem, ProblemReporter};
 use portolan_runtime::clock;
 use portolan_source::{Inventory, Item, ItemList};
-use portolan_table::RecordTable;
+use portolan_table::{LocalSource, RecordTable};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
@@ -30,7 +30,10 @@ pub(crate) struct ProxmoxTask {
 const LIST_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The shortest time between two updates of the inventory, each of which compares all items.
-const REPORT_PAUSE: Duration = Duration::from_millis(250);
+const MIN_REPORT_PAUSE: Duration = Duration::from_millis(250);
+
+/// The pause after an update as a multiple of the time that it took, so that a large cluster has time for requests.
+const IDLE_FACTOR: u32 = 10;
 
 impl ProxmoxTask {
     /// Runs until it is cancelled. Its parts share one task, so that a newer list of items cannot be overtaken.
@@ -54,11 +57,12 @@ impl ProxmoxTask {
         match self.servers.list().await {
             Ok((list, status)) => {
                 let last_known = |guest: &ListedGuest| {
-                    self.inventory
-                        .last_known(self.items.layer, &self.items.source_of(guest))
+                    // Another guest may have got the ID meanwhile.
+                    self.last_known(&self.items.source_of(guest))
+                        .filter(|item| item.source.name == guest.name)
                 };
                 self.cluster.send_modify(|cluster| {
-                    cluster.take_list(list, status, last_known, clock::now())
+                    cluster.take_list(list, status, last_known, clock::now());
                 });
                 Ok(self.report())
             }
@@ -112,11 +116,12 @@ impl ProxmoxTask {
     async fn report_changes(&self) {
         let mut changes = self.cluster.subscribe();
         while changes.changed().await.is_ok() {
+            let start = clock::now();
             if changes.borrow().is_connected {
                 let list = self.report();
                 self.inventory.edit().apply(list);
             }
-            sleep(REPORT_PAUSE).await;
+            sleep(MIN_REPORT_PAUSE.max((clock::now() - start) * IDLE_FACTOR)).await;
         }
     }
 
@@ -124,6 +129,13 @@ impl ProxmoxTask {
     fn report(&self) -> ItemList<Vec<Item>> {
         let cluster = self.cluster.borrow();
         problems::report_nodes(&self.reporter, &self.items.group, &cluster);
-        self.items.list(&cluster, &self.servers.current().url)
+        self.items
+            .list(&cluster, &self.servers.current().url, |source| {
+                self.last_known(source)
+            })
+    }
+
+    fn last_known(&self, source: &LocalSource) -> Option<Item> {
+        self.inventory.last_known(self.items.layer, source)
     }
 }

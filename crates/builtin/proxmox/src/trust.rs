@@ -7,6 +7,7 @@
 use std::fmt;
 use std::path::Path;
 use std::str::FromStr;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, LazyLock};
 
 use data_encoding::HEXUPPER_PERMISSIVE;
@@ -40,6 +41,7 @@ pub(crate) struct ClusterTrust {
     /// The CAs of `ca_file`.
     configured: RootCertStore,
     cluster: Mutex<RootCertStore>,
+    has_matched: AtomicBool,
     directory: StateDirectory,
     algorithms: WebPkiSupportedAlgorithms,
 }
@@ -81,6 +83,7 @@ impl ClusterTrust {
                 roots: settings.authorities.clone(),
             },
             cluster: Mutex::new(RootCertStore::empty()),
+            has_matched: AtomicBool::new(false),
             directory: directory.clone(),
             algorithms: crypto_provider().signature_verification_algorithms,
         };
@@ -99,9 +102,9 @@ impl ClusterTrust {
         config
     }
 
-    /// Returns whether the cluster's CA is to be remembered.
-    pub(crate) fn has_fingerprint(&self) -> bool {
-        !self.fingerprints.is_empty()
+    /// Returns whether a fingerprint has matched, also in an earlier process. Only then is the CA remembered.
+    pub(crate) fn has_matched(&self) -> bool {
+        self.has_matched.load(Ordering::Relaxed) || !self.cluster.lock().is_empty()
     }
 
     /// Trusts the CA that a verified server has named. Returns whether it is a valid certificate.
@@ -171,6 +174,7 @@ impl ServerCertVerifier for ClusterTrust {
     ) -> Result<ServerCertVerified, Error> {
         let fingerprint = Fingerprint::of(certificate);
         if self.fingerprints.contains(&fingerprint) {
+            self.has_matched.store(true, Ordering::Relaxed);
             return Ok(ServerCertVerified::assertion());
         }
         let fault = match self.verify_chain(certificate, intermediates, name, now) {

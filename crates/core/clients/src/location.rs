@@ -47,7 +47,7 @@ const SHARED_TIME: Duration = Duration::from_hours(1);
 /// The interval between probes of an address that is in question. The kernel needs 8 s to give up on one.
 const DOUBT_PROBE_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The interval between probes of each of several addresses that are in use.
+/// The interval between probes of each of several addresses that the device may have.
 const OVERLAP_PROBE_INTERVAL: Duration = Duration::from_mins(5);
 
 /// The interval between probes of an address that has no entry. The kernel notices that another device has taken
@@ -123,7 +123,7 @@ impl DeviceLocation {
         now: Instant,
     ) {
         let is_new = |address: &Ipv4Addr| self.known.iter().all(|known| known.address != *address);
-        let new_hints: Vec<_> = ipv4_of(hints).filter(is_new).collect();
+        let mut new_hints: Vec<_> = ipv4_of(hints).filter(is_new).collect();
         let mut wanted: Vec<_> = view
             .entries_of(macs)
             .map(|(address, ..)| address)
@@ -135,6 +135,14 @@ impl DeviceLocation {
                 .iter()
                 .filter_map(|known| Some((known.address, self.probe_interval(known, view)?))),
         );
+
+        // If a dozing device missed the only probe, its name would have the old address beside the new one.
+        if !self.known.is_empty() {
+            let free = new_hints
+                .drain(..)
+                .filter(|hint| !view.is_taken(*hint, macs));
+            wanted.extend(free.map(|hint| (hint, OVERLAP_PROBE_INTERVAL)));
+        }
 
         self.last_probes
             .retain(|_, time| now < *time + ENTRY_PROBE_INTERVAL);

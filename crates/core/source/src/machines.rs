@@ -230,6 +230,15 @@ impl MachineItems {
         })
     }
 
+    /// Keeps the names of an item from the machines that follow.
+    pub fn reserve_names(&mut self, item: Item) {
+        for row in item.rows {
+            self.owners
+                .entry(row.owner)
+                .or_insert_with(|| item.source.clone());
+        }
+    }
+
     fn rows(
         &mut self,
         source: &LocalSource,
@@ -268,6 +277,17 @@ impl MachineItems {
         }
         Ok(rows)
     }
+}
+
+/// Returns whether other hosts can reach a machine by this address alone.
+pub fn is_usable(address: IpAddr) -> bool {
+    let is_special = match address {
+        IpAddr::V4(address) => address.is_link_local() || address.is_broadcast(),
+        IpAddr::V6(address) => {
+            address.is_unicast_link_local() || address.to_ipv4_mapped().is_some()
+        }
+    };
+    !(is_special || address.is_unspecified() || address.is_loopback() || address.is_multicast())
 }
 
 /// Describes that some machines do not fit into the memory.

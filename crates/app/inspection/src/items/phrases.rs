@@ -2,7 +2,7 @@
 
 use portolan_table::{AddressOrigin, SourceDetails, SourceKind};
 
-use super::{AddressSource, RecordItem, RecordProvenance, UnservedRecordReason, kinds};
+use super::{AddressOriginWord, RecordItem, RecordProvenance, UnservedRecordReason, kinds};
 
 impl RecordItem {
     /// Returns the record's state, followed by the reason if it is hidden.
@@ -65,9 +65,9 @@ impl RecordProvenance {
             place: details.place,
             link: None,
             address_origin: details.address_origin.map(|origin| match origin {
-                AddressOrigin::Reported => AddressSource::Reported,
-                AddressOrigin::Neighbor => AddressSource::Neighbor,
-                AddressOrigin::Configured => AddressSource::Configured,
+                AddressOrigin::Reported => AddressOriginWord::Reported,
+                AddressOrigin::Neighbor => AddressOriginWord::Neighbor,
+                AddressOrigin::Configured => AddressOriginWord::Configured,
             }),
         }
     }
@@ -84,14 +84,14 @@ impl RecordProvenance {
     /// Says where the addresses of a machine were found.
     pub fn address_sentence(&self) -> Option<&'static str> {
         match self.address_origin.as_ref()? {
-            AddressSource::Reported => Some("It has reported the address itself."),
-            AddressSource::Neighbor => {
+            AddressOriginWord::Reported => Some("It has reported the address itself."),
+            AddressOriginWord::Neighbor => {
                 Some("The address was found by its MAC address, in the neighbor table.")
             }
-            AddressSource::Configured => {
+            AddressOriginWord::Configured => {
                 Some("The address is the fixed one that was entered for it.")
             }
-            AddressSource::Other(_) => None,
+            AddressOriginWord::Other(_) => None,
         }
     }
 

@@ -147,7 +147,7 @@ pub enum PoolTargetState {
 /// The place where the addresses of a machine were found.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum AddressSource {
+pub enum AddressOriginWord {
     /// The machine has reported them.
     Reported,
     /// The neighbor table has them for its MAC address.

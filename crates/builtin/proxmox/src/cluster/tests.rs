@@ -1,6 +1,6 @@
 use hyper::StatusCode;
 use portolan_source::machines::MachineNaming;
-use portolan_table::TableLayerId;
+use portolan_table::{LocalSource, RecordRow, TableLayerId};
 use serde_json::{Value, json};
 
 use super::*;
@@ -18,6 +18,8 @@ struct Lab {
     elapsed: Duration,
     /// The time and the path of each request about a guest.
     requests: Vec<(Duration, String)>,
+    /// The item that the inventory has for any machine in doubt.
+    kept: Option<Item>,
 }
 
 struct LabGuest {
@@ -161,6 +163,38 @@ fn a_node_that_hangs_is_tried_once_a_minute_until_it_is_back() {
     assert!(lab.served().iter().all(|address| !address.is_empty()));
 }
 
+#[test]
+fn a_node_is_no_longer_unreachable_when_its_last_guest_has_stopped() {
+    let mut lab = Lab::new([1, 2].map(|id| guest(id, GuestKind::Container)));
+    for guest in &mut lab.guests {
+        guest.behavior = Behavior::Hangs;
+    }
+    lab.run(SECOND);
+    assert_eq!(
+        lab.cluster.absence_of("rack"),
+        Some(NodeAbsence::Unreachable)
+    );
+
+    for guest in &mut lab.guests {
+        guest.listed.status = GuestStatus::Stopped;
+    }
+    lab.list();
+    assert_eq!(lab.cluster.absence_of("rack"), None);
+}
+
+#[test]
+fn a_guest_in_doubt_keeps_its_name_from_a_namesake() {
+    let mut lab = Lab::new([1, 2].map(|id| guest(id, GuestKind::Container)));
+    lab.guests[0].listed.status = GuestStatus::Unknown;
+    lab.run(SECOND);
+    assert_eq!(lab.served(), ["", "10.0.0.2"]);
+
+    let source = LocalSource::new(&crate::words::CONTAINER, "lab".into(), "guest2".into());
+    let row = RecordRow::placeholder("guest2.home.arpa".parse().unwrap());
+    lab.kept = Some(Item::new(source, TableLayerId(0), vec![row]));
+    assert_eq!(lab.served(), ["", ""]);
+}
+
 impl Lab {
     fn new(guests: impl IntoIterator<Item = LabGuest>) -> Self {
         Self {
@@ -169,6 +203,7 @@ impl Lab {
             start: portolan_runtime::clock::now(),
             elapsed: Duration::ZERO,
             requests: Vec::new(),
+            kept: None,
         }
     }
 
@@ -247,7 +282,9 @@ impl Lab {
             naming: MachineNaming::new(Vec::new(), None).unwrap(),
             exclude_tag: String::new(),
         };
-        let items = settings.list(&self.cluster, "https://rack").items;
+        let items = settings
+            .list(&self.cluster, "https://rack", |_| self.kept.clone())
+            .items;
         items
             .iter()
             .skip(self.cluster.nodes.len())

@@ -63,6 +63,14 @@ fn too_many_guests_are_refused() {
 }
 
 #[test]
+fn a_report_with_too_many_objects_or_bytes_is_refused() {
+    for result in [json!(vec![json!({}); 8_001]), json!(vec![0; 300_000])] {
+        let error = interfaces(&body(&json!({ "result": result })), GuestKind::Vm).unwrap_err();
+        assert!(matches!(error, InvalidReply::TooLarge), "{error}");
+    }
+}
+
+#[test]
 fn a_single_node_needs_no_quorum() {
     let node = json!({"type": "node", "name": "rack", "local": 1});
     assert!(!status(&body(&json!([node]))).unwrap().lacks_quorum);
@@ -76,10 +84,15 @@ fn a_single_node_needs_no_quorum() {
 }
 
 #[test]
-fn a_right_without_propagation_counts() {
+fn only_a_right_that_reaches_a_guest_counts() {
     for (paths, may_see) in [
         (json!({"/vms/100": {"VM.Audit": 0}}), true),
         (json!({"/": {"Sys.Audit": 1}}), false),
+        (json!({"/vms": {"VM.Audit": 1}}), true),
+        (
+            json!({"/vms": {"VM.Audit": 0}, "/nodes": {"VM.Audit": 1}}),
+            false,
+        ),
         (json!({}), false),
     ] {
         assert_eq!(may_see_guests(&body(&paths)).unwrap(), may_see);

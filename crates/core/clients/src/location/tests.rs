@@ -119,6 +119,21 @@ fn a_hint_on_the_link_is_probed_once() {
 }
 
 #[test]
+fn a_hint_that_contradicts_the_known_address_is_probed_until_it_is_settled() {
+    let mut device = Device::new();
+    device.confirm(20, MAC);
+    device.hints = vec![address(20), address(30)];
+    let entries = |entry| [(20, ViewEntry::Stale(MAC)), (30, entry)];
+    assert_eq!(device.round(2, &entries(ViewEntry::Failed)), [30]);
+    assert_eq!(device.round(60, &entries(ViewEntry::Failed)), NONE);
+    assert_eq!(device.round(300, &entries(ViewEntry::Failed)), [30]);
+    assert_eq!(
+        device.round(300, &entries(ViewEntry::Stale(STRANGER))),
+        NONE
+    );
+}
+
+#[test]
 fn a_round_has_few_probes() {
     let entries: Vec<_> = (2..=250)
         .map(|last| (last, ViewEntry::Stale(MAC)))
