@@ -23,6 +23,7 @@ mod names;
 mod options;
 mod pools;
 mod proxies;
+mod proxmox;
 mod publish;
 mod queries;
 mod servers;
@@ -54,7 +55,7 @@ enum ScenarioRunner {
     InTurn(fn(&PortolanBuild, &Options) -> anyhow::Result<()>),
 }
 
-const SCENARIOS: [Scenario; 12] = {
+const SCENARIOS: [Scenario; 13] = {
     use ScenarioRunner::{InTurn, Together};
     [
         Scenario::new("queries", queries::parts, Together(queries::run)),
@@ -72,6 +73,7 @@ const SCENARIOS: [Scenario; 12] = {
         Scenario::new("kubernetes", Vec::new, InTurn(kubernetes::run)),
         Scenario::new("pools", Vec::new, InTurn(pools::run)),
         Scenario::new("proxies", Vec::new, InTurn(proxies::run)),
+        Scenario::new("proxmox", proxmox::parts, InTurn(proxmox::run)),
         Scenario::new("publish", publish::parts, InTurn(publish::run)),
     ]
 };
