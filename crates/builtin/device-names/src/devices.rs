@@ -148,7 +148,8 @@ impl Device {
         } else {
             NoAddress::new(
                 "its address is not known yet",
-                "It is found within seconds of sending a query to Portolan over IPv4, from the same network.",
+                "It is found within seconds of sending a query to Portolan over IPv4, from the same network. \
+                 If it sends none, give it a fixed address, and name it by that.",
             )
         })
     }

@@ -65,6 +65,9 @@ pub(crate) const FORM: DirectiveSyntax = DirectiveSyntax::new("proxmox [URL...]"
 /// The variable with the URLs for a directive without arguments.
 pub(crate) const URL_VARIABLE: &str = "PROXMOX_URL";
 
+const TOKEN_VARIABLE: &str = "PROXMOX_TOKEN";
+const TOKEN_FILE_VARIABLE: &str = "PROXMOX_TOKEN_FILE";
+
 const PLACEHOLDERS: [&str; 3] = ["{name}", "{node}", "{id}"];
 const DEFAULT_PORT: u16 = 8006;
 const DEFAULT_EXCLUDE_TAG: &str = "no-dns";
@@ -97,7 +100,19 @@ pub(crate) fn setup(
         scope.error_in(position, message);
         return None;
     }
-    if settings.servers.is_empty() || settings.is_invalid {
+    if settings.is_invalid {
+        return None;
+    }
+    if settings.servers.is_empty() {
+        if let Some(name) = [TOKEN_VARIABLE, TOKEN_FILE_VARIABLE]
+            .into_iter()
+            .find(|name| scope.variable(name).is_some())
+        {
+            let message = format!(
+                "{name} has no effect without {URL_VARIABLE}: set that to the URL of a node"
+            );
+            scope.sink.warn(position, message);
+        }
         return None;
     }
     match settings.finish(raw.arguments.is_empty()) {
@@ -157,10 +172,10 @@ impl PartialSettings {
         self.servers = servers;
         if self.token.is_none() {
             let read = |path: &str| ApiToken::read(&scope.path(path));
-            self.token = read_variable(scope, "PROXMOX_TOKEN_FILE", read)?;
+            self.token = read_variable(scope, TOKEN_FILE_VARIABLE, read)?;
         }
         if self.token.is_none() {
-            self.token = read_variable(scope, "PROXMOX_TOKEN", ApiToken::parse)?;
+            self.token = read_variable(scope, TOKEN_VARIABLE, ApiToken::parse)?;
         }
         if self.fingerprints.is_empty() {
             let parse = |text: &str| words(text).map(str::parse).collect();

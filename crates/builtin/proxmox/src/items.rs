@@ -28,8 +28,8 @@ pub(crate) struct ItemSettings {
 }
 
 /// The remedy for a VM whose agent does not help.
-const OTHER_WAYS: &str = "Without its agent, a VM is found once it uses this DNS server from the same network, or by a \
-                          static address under Cloud-Init.";
+const OTHER_WAYS: &str = "Without its agent, a VM is found by a static address under Cloud-Init, or once it queries \
+                          a Portolan host that has the token and is in its network.";
 
 impl ItemSettings {
     /// Returns the items of the nodes, and then those of the guests by their IDs. Their links begin with `url`.
@@ -186,7 +186,7 @@ fn no_address(outcome: &VisitOutcome) -> NoAddress {
         ),
         VisitOutcome::NoAgent => of_agent(
             "it has no guest agent",
-            "Install qemu-guest-agent in the VM, and enable it under Options in Proxmox.",
+            "On Proxmox 9, install qemu-guest-agent in the VM, and enable it under Options.",
         ),
         VisitOutcome::Busy => NoAddress::new(
             "its agent is not asked while it is locked or paused",
@@ -202,7 +202,7 @@ fn no_address(outcome: &VisitOutcome) -> NoAddress {
         ),
         VisitOutcome::AgentForbidden => of_agent(
             "the token may not ask its guest agent",
-            "Give the token the right VM.GuestAgent.Audit, which needs Proxmox 9.",
+            "On Proxmox 9, give the token the right VM.GuestAgent.Audit. Proxmox 8 has no such right.",
         ),
         VisitOutcome::Failed(cause) => {
             let why = format!("a request about it has failed: {cause}");

@@ -16,7 +16,7 @@ const NO_QUORUM: ProblemKind = ProblemKind::warning("proxmox_no_quorum");
 /// This is no alarm, because people switch nodes off to save power.
 const NODE_AWAY: ProblemKind = ProblemKind::info("proxmox_node_away");
 
-const NAMES_STAY: &str = "The last known names are served, and changes are not seen.";
+const NAMES_STAY: &str = "Any names that are known stay, and changes are not seen.";
 
 /// Describes that no server gives a list. `url` is that of the server with this `error`.
 pub(crate) fn outage(group: &str, url: &str, error: &ApiError) -> Problem {

@@ -1,12 +1,15 @@
 //! The words for guests and nodes.
 
-use portolan_table::{HoldReason, HoldWords, SourceDetails, SourceGroupKind, SourceKind};
+use portolan_table::{
+    HoldReason, HoldWords, LocalSource, SourceDetails, SourceGroupKind, SourceKind,
+};
 
 /// A virtual machine. Its group is the first URL of its directive.
 pub(crate) static VM: SourceKind = SourceKind {
     word: "proxmox_vm",
     label: "Proxmox VM",
     noun: "VM",
+    title: guest_title,
     phrase: |vm| guest_phrase("VM", vm),
     ..MACHINE
 };
@@ -15,6 +18,7 @@ pub(crate) static CONTAINER: SourceKind = SourceKind {
     word: "proxmox_container",
     label: "Proxmox container",
     noun: "container",
+    title: guest_title,
     phrase: |container| guest_phrase("container", container),
     ..MACHINE
 };
@@ -40,6 +44,10 @@ const MACHINE: SourceKind = SourceKind {
     ..SourceKind::ITEM
 };
 
+fn guest_title(guest: &LocalSource) -> String {
+    format!("{} {} ({})", guest.kind.label, guest.name, guest.id)
+}
+
 fn guest_phrase(noun: &str, guest: &SourceDetails) -> String {
     let on_node = guest
         .place
@@ -59,8 +67,9 @@ fn hold_words(reason: HoldReason, host: &str) -> HoldWords {
     let usual = HoldWords::usual(reason, host);
     match reason {
         HoldReason::SourceAway => HoldWords {
-            cause: "Proxmox does not tell its state at present, so its last known names are held."
-                .to_owned(),
+            cause: format!(
+                "Its state cannot be read from Proxmox, so its last names are held. The status of {host} says why."
+            ),
             ..usual
         },
         HoldReason::Removed => HoldWords {

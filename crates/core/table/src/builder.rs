@@ -177,7 +177,20 @@ impl TableBuilder {
     /// Takes the names that were added or removed since the last call, oldest first. Only the last
     /// [`MAX_NAME_CHANGES`](crate::MAX_NAME_CHANGES) are kept.
     pub fn take_name_changes(&mut self) -> impl Iterator<Item = NameChange> + use<> {
-        std::mem::take(&mut self.change_log).into_iter()
+        // The rows of another member move to the layer in which this one has the same name, and back.
+        let is_move = |change: &NameChange| {
+            let entries = self.draft.find(change.name.as_wire());
+            !change.is_added
+                && change.source.local().is_none()
+                && self
+                    .draft
+                    .layers()
+                    .iter()
+                    .any(|layer| entries.has(layer.id))
+        };
+        let mut changes: Vec<_> = std::mem::take(&mut self.change_log).into_iter().collect();
+        changes.retain(|change| !is_move(change));
+        changes.into_iter()
     }
 
     /// Returns the name counts as of the last publish.

@@ -220,6 +220,15 @@ impl<'a> PageSection<'a> {
             items,
         }
     }
+
+    /// Returns whether the heading is a member, and not a machine that only runs guests.
+    fn is_member(&self) -> bool {
+        self.is_host
+            && self
+                .items
+                .iter()
+                .any(|item| !item.owner.source_kind().is_external)
+    }
 }
 
 fn explain_link(name: &str) -> String {

@@ -176,6 +176,12 @@ impl RunningRecordSource {
             layer: self.first_layer(),
             layers: self.layer_ids().collect(),
             is_shared: self.has_shared_layer() || self.has_role(LayerRole::Merged),
+            zones: self
+                .started
+                .loads
+                .iter()
+                .flat_map(|load| load.zones.clone())
+                .collect(),
             inspector: Arc::clone(self.inspector()),
         }
     }

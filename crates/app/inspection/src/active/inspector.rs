@@ -5,6 +5,7 @@ use std::sync::Arc;
 use portolan_docker_cluster::{ContainerEngineHandle, ContainerEngines};
 use portolan_kubernetes::KubernetesHandle;
 use portolan_pool::ServerBlockPools;
+use portolan_proto::Name;
 use portolan_source::{SourceDefinition, SourceInspector};
 use portolan_table::TableLayerId;
 
@@ -19,6 +20,8 @@ pub struct RecordSourceInfo {
     pub layers: Vec<TableLayerId>,
     /// Whether the other members of a cluster get its names.
     pub is_shared: bool,
+    /// The domains in which it may have names.
+    pub zones: Vec<Name>,
     /// Gives the details that the record table does not have.
     pub inspector: Arc<dyn SourceInspector>,
 }

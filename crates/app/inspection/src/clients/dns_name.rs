@@ -8,6 +8,7 @@ use portolan_table::RecordServingStatus;
 
 use crate::records::hidden::TableRecordsOfName;
 use crate::records::owner::{describe, owner};
+use crate::records::type_and_value;
 use crate::view::ServerView;
 
 impl ServerView {
@@ -43,11 +44,16 @@ impl ServerView {
             return None;
         }
 
+        // Another member may still serve what this one has just replaced.
         let served = rows
             .iter()
-            .find(|row| records.for_all_blocks(&config, row).is_none());
+            .filter(|row| records.for_all_blocks(&config, row).is_none())
+            .min_by_key(|row| !is_own(row));
         Some(match (served, reason) {
-            (Some(row), _) if is_own(&row) => format!("Its DNS name is {shown}."),
+            (Some(row), _) if is_own(&row) => {
+                let (_, address) = type_and_value(&row.rdata);
+                format!("Its DNS name is {shown}. That points to {address}.")
+            }
             (Some(row), _) => {
                 let holder = owner(&row.source, &self.host()).phrase();
                 format!("The DNS name {shown} belongs to {holder}.")

@@ -231,8 +231,7 @@ impl QueryFacts {
         if let Some((source, duration)) = &self.missing.away_source {
             let duration = age(*duration);
             let text = format!(
-                "The source {source} has been unreachable for {duration}, so its new names are \
-                 not seen."
+                "The source {source} has been unavailable for {duration}, so its new names are not seen."
             );
             return Some(found(AnswerCause::SourceAway, text));
         }

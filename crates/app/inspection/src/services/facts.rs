@@ -118,6 +118,20 @@ impl ServiceFacts {
         }
     }
 
+    /// Says who has the `name` that was hidden, if that is the one which the row shows.
+    pub(super) fn name_winner(&mut self, name: &Name, winner: &RecordProvenance) {
+        let name = name.to_string();
+        if let Some(unserved) = &mut self.unserved
+            && unserved.names.first() == Some(&name)
+        {
+            unserved.reason = Some(format!(
+                "The name {} belongs to {}.",
+                without_dot(&name),
+                winner.phrase()
+            ));
+        }
+    }
+
     /// Adds the rows that the item had when its host was last a member.
     pub(super) fn add_former_rows(
         &mut self,

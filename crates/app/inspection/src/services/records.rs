@@ -6,7 +6,7 @@ use portolan_table::{HiddenRecordReason, TableRecordListing};
 use super::{ServiceCollector, list_memory};
 use crate::RecordProvenance;
 use crate::records::hidden::TableRecordsOfName;
-use crate::records::owner::describe;
+use crate::records::owner::{self, describe};
 use crate::records::record_item;
 
 impl ServiceCollector {
@@ -42,11 +42,28 @@ impl ServiceCollector {
                 .any(|((_, (one, _)), (_, (next, _)))| one.host != next.host);
             for (row, (key, owner)) in current() {
                 let reason = records.for_all_blocks(&self.config, row);
-                let record = record_item(&name, row, "", reason, RecordProvenance::default());
-                self.rows
-                    .entry(key.clone())
-                    .or_default()
-                    .add_record(owner, row, record, is_shared);
+                // Only for a machine is it usual that something else has its name.
+                let winner = if reason.is_some() && owner.source_kind().is_external {
+                    all.iter()
+                        .filter(|other| records.for_all_blocks(&self.config, other).is_none())
+                        .min_by_key(|other| other.rdata != row.rdata)
+                } else {
+                    None
+                };
+                let record =
+                    |reason| record_item(&name, row, "", reason, RecordProvenance::default());
+                let facts = self.rows.entry(key.clone()).or_default();
+                match winner {
+                    None => facts.add_record(owner, row, record(reason), is_shared),
+                    // The name leads to it all the same, as it does if it runs this server.
+                    Some(winner) if winner.rdata == row.rdata => {
+                        facts.add_record(owner, row, record(None), is_shared);
+                    }
+                    Some(winner) => {
+                        facts.add_record(owner, row, record(reason), is_shared);
+                        facts.name_winner(&name, &owner::owner(&winner.source, &self.own_host));
+                    }
+                }
             }
         });
     }

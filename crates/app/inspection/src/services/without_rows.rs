@@ -61,7 +61,9 @@ impl ServiceCollector {
             return;
         };
         let mut reason = format!("It is left out because {}.", item.why);
-        if self.config.has_local_records(&name, &self.table) {
+        if !item.owner.source_kind().is_external
+            && self.config.has_local_records(&name, &self.table)
+        {
             reason.push_str(" Another source has the name.");
         } else if let Some(remedy) = &item.remedy {
             reason = format!("{reason} {remedy}");

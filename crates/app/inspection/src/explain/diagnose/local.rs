@@ -66,7 +66,11 @@ impl LocalNameFacts {
         let who = capitalize(&loser.phrase());
         let text = format!("{} {who} {fate}.", self.attribution(""));
         let noun = loser.source_kind().noun;
-        let remedy = format!("Remove the {what} if the {noun} should answer.");
+        let remedy = if loser.source_kind().is_external {
+            "If both need a name, rename one of them.".to_owned()
+        } else {
+            format!("Remove the {what} if the {noun} should answer.")
+        };
         QueryDiagnosis::new(AnswerCause::Covered, title, text).with_remedy(remedy)
     }
 

@@ -39,6 +39,12 @@ pub(super) fn away_group(
     redact: fn(&str) -> String,
 ) -> Option<(String, Duration)> {
     asked_sources(config, trace)
+        .filter(|source| {
+            source
+                .zones
+                .iter()
+                .any(|zone| trace.effective_name.is_within(zone))
+        })
         .flat_map(|source| source.inspector.groups())
         .find_map(|group| Some((redact(&group.name), elapsed_since(group.away_since?))))
 }
