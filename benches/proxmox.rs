@@ -12,11 +12,36 @@ use crate::servers::{MeasuredServer, ServerCommand};
 use crate::statistics::mebibytes;
 use crate::table::Table;
 
-/// The parts: a cluster that replies at once, and one that takes as long as a real one.
-const PARTS: [&str; 2] = ["instant", "delayed"];
+/// One way to run the scenario.
+struct Part {
+    name: &'static str,
+    delays: Option<ProxmoxDelays>,
+    counts: &'static [u32],
+    /// The time over which the requests of the idle server are counted.
+    idle_time: Duration,
+}
 
-/// The default time over which the requests of the idle server are counted.
-const IDLE_TIME: Duration = Duration::from_mins(1);
+const PARTS: [Part; 3] = [
+    Part {
+        name: "instant",
+        delays: None,
+        counts: &[30, 300, 3_000],
+        idle_time: Duration::from_mins(1),
+    },
+    Part {
+        name: "delayed",
+        delays: Some(ProxmoxDelays::REAL),
+        counts: &[30, 300, 3_000],
+        idle_time: Duration::from_mins(1),
+    },
+    // This is long enough for another visit of each guest.
+    Part {
+        name: "idle",
+        delays: Some(ProxmoxDelays::REAL),
+        counts: &[30],
+        idle_time: Duration::from_mins(20),
+    },
+];
 
 /// The longest wait for one name.
 const NAME_TIMEOUT: Duration = Duration::from_mins(30);
@@ -24,33 +49,27 @@ const NAME_TIMEOUT: Duration = Duration::from_mins(30);
 const DAY: Duration = Duration::from_hours(24);
 
 pub(crate) fn parts() -> Vec<&'static str> {
-    PARTS.to_vec()
+    PARTS.iter().map(|part| part.name).collect()
 }
 
 pub(crate) fn run(build: &PortolanBuild, options: &Options) -> anyhow::Result<()> {
-    let counts = options
-        .names
-        .map_or_else(|| vec![30, 300, 3_000], |count| vec![count]);
-    let idle_time = options
-        .milliseconds
-        .map_or(IDLE_TIME, |time| Duration::from_millis(time.into()));
     let mut table = Table::new(
         "guests of Proxmox, half of them VMs with an agent",
-        "replies | guests | s to all names | requests until then | idle requests a day | \
+        "part | guests | s to all names | requests until then | idle requests a day | \
          resident MiB",
     );
     table.note("For 30 idle guests, the target is 15,000 requests a day.".into());
-    table.note("Rare visits count only if the idle time is 20 minutes or more.".into());
-    for (part, delays) in PARTS
-        .into_iter()
-        .zip([ProxmoxDelays::default(), ProxmoxDelays::REAL])
-    {
-        if !options.has_part(part) {
-            continue;
-        }
-        for &count in &counts {
-            let figures = measure(build, count, delays, idle_time)?;
-            table.row(format!("{part} | {count} | {figures}"));
+    table.note("Only the part idle lasts long enough to count the rare visits of guests.".into());
+    for part in PARTS.iter().filter(|part| options.has_part(part.name)) {
+        let counts = options
+            .names
+            .map_or_else(|| part.counts.to_vec(), |count| vec![count]);
+        let idle_time = options
+            .milliseconds
+            .map_or(part.idle_time, |time| Duration::from_millis(time.into()));
+        for count in counts {
+            let figures = measure(build, count, part.delays.unwrap_or_default(), idle_time)?;
+            table.row(format!("{} | {count} | {figures}", part.name));
         }
     }
     table.print()
