@@ -81,7 +81,8 @@ fn a_member_without_the_variables_answers_lists_and_explains_the_guests() -> any
 }
 
 #[test]
-fn a_guest_that_two_members_poll_has_one_row_and_one_address() -> anyhow::Result<()> {
+fn a_guest_that_two_members_poll_has_one_row_and_goes_although_one_has_stopped()
+-> anyhow::Result<()> {
     let proxmox = start_proxmox()?;
     let members = start_members(with_variables(&proxmox), with_variables(&proxmox))?;
     for lab in &members {
@@ -93,6 +94,16 @@ fn a_guest_that_two_members_poll_has_one_row_and_one_address() -> anyhow::Result
         })?;
         lab.ensure_answers(&WIKI)?;
         ensure_listed(&proxmox, lab)?;
+        let changes = api_get(&lab.server, "changes")?.to_string();
+        ensure!(
+            changes.contains("came") && !changes.contains("went"),
+            "{changes}"
+        );
     }
-    Ok(())
+
+    // The names that are held for a stopped member must not outlast the guest.
+    let [nas, mut attic] = members;
+    attic.server.end()?;
+    proxmox.remove(104);
+    nas.await_answers(&[("wiki.home.arpa", ""), ("192.0.2.104", "")])
 }

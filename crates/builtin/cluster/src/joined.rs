@@ -7,7 +7,7 @@
 use std::collections::HashSet;
 
 use portolan_proto::Name;
-use portolan_table::{RecordRow, Sharing, TableLayerId, WildcardDepth};
+use portolan_table::{HoldReason, RecordRow, Sharing, TableLayerId, WildcardDepth};
 
 /// The layers that receive the rows of other members' [shared layers](crate::SharedLayer).
 #[derive(Clone, Copy, Debug)]
@@ -35,6 +35,8 @@ pub(crate) struct JoinedLayer {
     pub(crate) sharing: Sharing,
     pub(crate) wildcard_depth: WildcardDepth,
     pub(crate) names: HashSet<Name>,
+    /// Whether any of its rows is active.
+    pub(crate) has_active_row: bool,
 }
 
 impl ReceivingLayers {
@@ -69,6 +71,23 @@ impl JoinedNames {
         Some(self.of_rank(sharing).find(has_name)?.layer)
     }
 
+    /// Returns whether a row is another member's last knowledge of a machine, while this member follows such
+    /// machines itself. It would keep a name that this member knows to be gone.
+    pub(crate) fn supersedes(&self, row: &RecordRow, sharing: Sharing) -> bool {
+        if !matches!(
+            row.state.hold,
+            Some(HoldReason::MemberDown | HoldReason::SourceAway)
+        ) {
+            return false;
+        }
+        match sharing {
+            Sharing::OwnFirst | Sharing::Joined => false,
+            Sharing::Machine => self.of_rank(sharing).any(|joined| joined.has_active_row),
+            // The devices come from the settings, so having none is knowledge too.
+            Sharing::Last => self.of_rank(sharing).next().is_some(),
+        }
+    }
+
     /// Divides the rows of one source among the layers that may get them. Each of those gets an entry, so that
     /// it drops the rows that have left it.
     pub(crate) fn divide(
@@ -89,7 +108,9 @@ impl JoinedNames {
             None => received.one_label,
         };
         let part = |layer| {
-            let of_layer = rows.iter().filter(|row| layer_of(row) == layer);
+            let of_layer = rows
+                .iter()
+                .filter(|row| layer_of(row) == layer && !self.supersedes(row, sharing));
             (layer, of_layer.cloned().collect())
         };
         let any_depth = (depth == WildcardDepth::Any).then_some(received.any_depth);
@@ -128,6 +149,29 @@ mod tests {
         );
     }
 
+    #[test]
+    fn held_machines_of_another_member_yield_to_the_knowledge_of_this_one() {
+        let row = RecordRow::placeholder("nas.example".parse().unwrap());
+        let held = row.clone().held(HoldReason::MemberDown);
+        for (sharing, has_active_row, is_superseded) in [
+            (Sharing::Joined, true, false),
+            (Sharing::Machine, false, false),
+            (Sharing::Machine, true, true),
+            (Sharing::Last, false, true),
+        ] {
+            let joined = JoinedNames(vec![JoinedLayer {
+                layer: TableLayerId(1),
+                sharing,
+                wildcard_depth: WildcardDepth::Any,
+                names: HashSet::new(),
+                has_active_row,
+            }]);
+            assert_eq!(joined.supersedes(&held, sharing), is_superseded);
+            assert!(!joined.supersedes(&row, sharing));
+            assert!(!JoinedNames::default().supersedes(&held, sharing));
+        }
+    }
+
     /// Returns the layers for a name and a wildcard that this member has too, and for two that it lacks.
     fn layers(sharing: Sharing, depth: WildcardDepth) -> [u16; 4] {
         let name = |text: &str| text.parse::<Name>().unwrap();
@@ -136,6 +180,7 @@ mod tests {
             sharing: Sharing::Joined,
             wildcard_depth: WildcardDepth::Any,
             names: [name("a.example"), name("*.example")].into(),
+            has_active_row: true,
         }]);
         let receiving = ReceivingLayers::new(|sharing, depth| {
             Some(TableLayerId(10 + 10 * sharing as u16 + depth as u16))

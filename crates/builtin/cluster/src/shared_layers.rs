@@ -95,6 +95,7 @@ impl SharedLayers {
                     layer: layer.layer,
                     sharing: layer.sharing,
                     wildcard_depth: layer.wildcard_depth,
+                    has_active_row: rows.clone().any(RecordRow::is_active),
                     names: rows.map(|row| row.owner.clone()).collect(),
                 }
             });

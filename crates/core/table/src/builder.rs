@@ -179,11 +179,11 @@ impl TableBuilder {
     pub fn take_name_changes(&mut self) -> impl Iterator<Item = NameChange> + use<> {
         // The rows of another member move to the layer in which this one has the same name, and back.
         let is_move = |change: &NameChange| {
-            let entries = self.draft.find(change.name.as_wire());
+            let entries = self.current.find(change.name.as_wire());
             !change.is_added
                 && change.source.local().is_none()
                 && self
-                    .draft
+                    .current
                     .layers()
                     .iter()
                     .any(|layer| entries.has(layer.id))

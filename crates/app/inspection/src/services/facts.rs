@@ -113,7 +113,8 @@ impl ServiceFacts {
             );
             UnservedNames::new(name, reason, None)
         });
-        if unserved.names.first() == Some(&record.name) {
+        if unserved.names.first() == Some(&record.name) && !unserved.values.contains(&record.value)
+        {
             unserved.values.push(record.value);
         }
     }

@@ -94,7 +94,10 @@ impl ClusterTask {
             let Some(shared) = shared_layer_of(change.key) else {
                 return false;
             };
-            let has_moved = |row| before.layer_for(row, shared) != joined.layer_for(row, shared);
+            let has_moved = |row| {
+                before.layer_for(row, shared) != joined.layer_for(row, shared)
+                    || before.supersedes(row, shared.0) != joined.supersedes(row, shared.0)
+            };
             change.rows.iter().any(has_moved)
         });
         for layer in &self.tables.layers {
