@@ -1,6 +1,6 @@
 //! Tests of the names and addresses that guests and nodes get.
 
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use portolan_testkit::proxmox::{FakeAgent, FakeGuest, FakeProxmox, ProxmoxVersion};
 use portolan_testkit::wait::eventually;
 use serde_json::json;
@@ -195,4 +195,17 @@ fn version_8_refuses_agents_and_its_guests_still_get_names() -> anyhow::Result<(
     ensure!(eventually(|| !proxmox.requests("/agent/").is_empty()));
     ensure!(lab.problems()?.is_empty(), "{}", lab.output("status")?);
     Ok(())
+}
+
+#[test]
+fn a_dynamic_record_wins_over_a_guest() -> anyhow::Result<()> {
+    let proxmox = FakeProxmox::start()?;
+    proxmox.add_container(104, "wiki", "192.0.2.104");
+    let directives = "proxmox;zone home.arpa;dynupdate home.arpa";
+    let lab = LabServer::start(with_variables(&proxmox), directives)?;
+    lab.await_answers(&[("wiki.home.arpa", "192.0.2.104")])?;
+
+    let confirmation = lab.output("record set wiki.home.arpa A 192.0.2.9")?;
+    lab.ensure_answers(&[("wiki.home.arpa", "192.0.2.9")])
+        .context(confirmation)
 }

@@ -310,7 +310,7 @@ impl ZoneAssembler {
     /// zone `apex` is unavailable.
     fn other_rrsets(&self, apex: &Name, name: &Name) -> Option<OtherRrsets> {
         let zone = self.zones.get(apex)?;
-        let claims = self.names.claims(apex, name);
+        let claims = self.names.claims_against_updates(apex, name);
         Some(zone.merged.other_rrsets(&zone.base, name, &claims))
     }
 

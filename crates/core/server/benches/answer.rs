@@ -128,6 +128,7 @@ fn responder(size: u32) -> QueryBatchResponder {
         fallthrough_unsupported: false,
         unknown: UnknownNameAction::NxDomain,
         origin: portolan_server::LayerOrigin::Written,
+        yields_to_dynamic: false,
         forwarded: ForwardedZones::default(),
         negative_ttl: 5,
         networks: None,

@@ -33,6 +33,8 @@ pub struct LocalRecordLayer {
     pub unknown: UnknownNameAction,
     /// The origin of its names, which decides whether its held records yield to generated names.
     pub origin: LayerOrigin,
+    /// Whether its names also yield to the dynamic records of a zone.
+    pub yields_to_dynamic: bool,
     /// The zones of the block's `forward` directives.
     pub forwarded: ForwardedZones,
     /// The negative-caching TTL, in seconds.

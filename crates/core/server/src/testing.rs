@@ -118,6 +118,7 @@ pub(crate) fn layer(id: u16) -> LocalRecordLayer {
         fallthrough_unsupported: false,
         unknown: UnknownNameAction::NxDomain,
         origin: crate::LayerOrigin::Written,
+        yields_to_dynamic: false,
         forwarded: ForwardedZones::default(),
         negative_ttl: 30,
         networks: None,

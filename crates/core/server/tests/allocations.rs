@@ -211,6 +211,7 @@ fn routing(families: &ServerMetrics, resolver: &Resolver, port: u16) -> Listener
         fallthrough_unsupported: false,
         unknown: UnknownNameAction::NxDomain,
         origin: portolan_server::LayerOrigin::Written,
+        yields_to_dynamic: false,
         forwarded: ForwardedZones::default(),
         negative_ttl: 5,
         networks: None,

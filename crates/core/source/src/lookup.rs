@@ -86,6 +86,7 @@ impl LookupSettings<'_> {
             fallthrough_unsupported: self.fallthrough_unsupported,
             unknown: self.unknown,
             origin: LayerOrigin::Written,
+            yields_to_dynamic: false,
             forwarded: ForwardedZones::default(),
             negative_ttl: self.negative_ttl,
             networks: None,

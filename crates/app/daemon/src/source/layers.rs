@@ -69,15 +69,17 @@ pub(crate) fn searched_layers(
                 (None, role) if role.is_shared() => block_networks.clone(),
                 (None, _) => block_networks.as_ref().map(|_| ClientNetworks::OnlyVpn),
             };
+            let rank = SearchRank::of(layer);
             let searched = LocalRecordLayer {
                 origin: name_origin(layer.role),
+                yields_to_dynamic: rank > SearchRank::Derived,
                 networks,
                 forwarded: forwarded.clone(),
                 ..source
                     .lookup()
                     .layer(layer.id, block.describe_source(source))
             };
-            layers.push((SearchRank::of(layer), searched));
+            layers.push((rank, searched));
         }
     }
     layers.sort_by_key(|(rank, _)| *rank);

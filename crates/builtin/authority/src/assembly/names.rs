@@ -153,6 +153,15 @@ impl LocalNameTracker {
     /// Returns the RRsets that each feed and each record table layer provides for a name of the
     /// zone `apex`.
     pub(crate) fn claims(&self, apex: &Name, name: &Name) -> OverlayRrsets {
+        self.collect_claims(apex, name, true)
+    }
+
+    /// Returns the same, without the RRsets that a dynamic update may replace.
+    pub(crate) fn claims_against_updates(&self, apex: &Name, name: &Name) -> OverlayRrsets {
+        self.collect_claims(apex, name, false)
+    }
+
+    fn collect_claims(&self, apex: &Name, name: &Name, includes_yielding: bool) -> OverlayRrsets {
         let mut claims = OverlayRrsets::default();
         for (alias, zone) in self.aliases.iter().filter(|(alias, _)| alias == apex) {
             if let Some(name) = rebase(name, alias, zone) {
@@ -168,6 +177,13 @@ impl LocalNameTracker {
         let Some(now) = &self.snapshot else {
             return claims;
         };
+        let has_dynamic_answer = claims.dynamic.iter().any(|set| {
+            matches!(
+                set.rtype(),
+                Rtype::A | Rtype::AAAA | Rtype::CNAME | Rtype::PTR
+            )
+        });
+        let includes_yielding = includes_yielding && !has_dynamic_answer;
         let others = self
             .aliases
             .iter()
@@ -179,6 +195,7 @@ impl LocalNameTracker {
                 .layers
                 .iter()
                 .filter(|layer| !layer.is_superseded(&self.layers, entries))
+                .filter(|layer| includes_yielding || !layer.yields_to_dynamic)
             {
                 let sets: Vec<Rrset> = entries
                     .rrsets(layer.layer)
