@@ -3,6 +3,7 @@
 //! The test of `too_many_machines` is in `faults::memory`.
 
 use anyhow::{Context as _, ensure};
+use portolan_testkit::process::free_port;
 use portolan_testkit::proxmox::{FakeGuest, FakeProxmox, NodeState, TokenRights};
 use portolan_testkit::wait::eventually;
 
@@ -172,4 +173,21 @@ fn a_node_that_is_away_is_a_problem_and_keeps_the_names_of_its_guests() -> anyho
     }
     cluster.proxmox.set_node("pve2", NodeState::Online);
     cluster.await_recovery(CODE)
+}
+
+#[test]
+fn the_guests_of_a_dead_node_outlast_a_change_of_the_settings() -> anyhow::Result<()> {
+    let mut cluster = PolledCluster::start()?;
+    cluster.proxmox.set_node("pve2", NodeState::Offline);
+    let urls = format!("127.0.0.1:{},{}", free_port(), cluster.proxmox.url());
+    let directive = ("\nproxmox\n", "\nproxmox {\nttl 30\n}\n");
+    cluster
+        .lab
+        .restart_changed(directive, ("PROXMOX_URL", &urls))?;
+    await_raised(&cluster.lab.server, "proxmox_node_away", "pve2")?;
+    eventually(|| {
+        ensure!(cluster.lab.ttl("wiki.home.arpa")? == 30);
+        Ok(())
+    })?;
+    cluster.lab.ensure_answers(&NAMES)
 }

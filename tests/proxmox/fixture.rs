@@ -78,6 +78,17 @@ impl LabServer {
         self.start_again()
     }
 
+    /// Restarts the server with a changed Corefile and one changed variable.
+    pub(crate) fn restart_changed(
+        &mut self,
+        (old, new): (&str, &str),
+        (name, value): (&str, &str),
+    ) -> anyhow::Result<()> {
+        self.corefile = self.corefile.replace(old, new);
+        self.command = self.command.clone().env(name, value);
+        self.restart()
+    }
+
     /// Starts a server that has ended.
     pub(crate) fn start_again(&mut self) -> anyhow::Result<()> {
         self.server = TestServer::launch(self.command.clone(), &self.corefile)?;

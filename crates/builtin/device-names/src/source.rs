@@ -79,13 +79,14 @@ impl NameSource for DeviceNames {
 
     async fn start(&self, (): &(), context: &SourceContext<'_>) -> anyhow::Result<StartedSource> {
         context.services.settings.open_unless_on_standby().await;
+        // Only the addresses of the earlier items are used, so a change of the settings needs no variant.
         let settings = InventorySettings {
             // An address does not become wrong by being old, and the devices check the stored ones.
             marks_doubt: false,
             max_stored_days: None,
             // A name that was removed by hand is to be gone when that is confirmed.
             removal_hold: Duration::ZERO,
-            ..InventorySettings::of::<Self>(self.naming.to_string(), Some(machines::no_memory))
+            ..InventorySettings::of::<Self>(String::new(), Some(machines::no_memory))
         };
         let inventory = Inventory::start(settings, context).await?;
         let load = SourceLoad {
@@ -94,7 +95,7 @@ impl NameSource for DeviceNames {
                 incomplete_hint: "the settings cannot be read",
                 ..LoadPolicy::FILES
             },
-            zones: self.naming.domains(),
+            zones: self.naming.zones(),
             state: inventory.load_state(),
         };
         let source = DeviceNameSource::spawn(self.naming.clone(), inventory, context);

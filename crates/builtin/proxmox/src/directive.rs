@@ -26,6 +26,8 @@ use crate::trust::Fingerprint;
 pub struct Proxmox {
     /// Some nodes of one cluster. There is at least one.
     pub(crate) servers: Vec<HostPort>,
+    /// Whether those come from the variable.
+    pub(crate) reads_variables: bool,
     pub(crate) token: ApiToken,
     pub(crate) fingerprints: Vec<Fingerprint>,
     /// The CAs of `ca_file`.
@@ -202,6 +204,7 @@ impl PartialSettings {
         };
         Ok(Proxmox {
             servers: self.servers,
+            reads_variables,
             token: self.token.ok_or(missing_token)?,
             fingerprints: self.fingerprints,
             authorities: self.authorities,

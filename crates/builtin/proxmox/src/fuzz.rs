@@ -21,6 +21,7 @@ pub fn check(input: &[u8]) -> bool {
         layer: TableLayerId(0),
         naming,
         exclude_tag: "no-dns".to_owned(),
+        has_history: false,
     };
     for guest in replies::resources(input, &settings.exclude_tag)
         .unwrap_or_default()

@@ -21,7 +21,7 @@ pub(crate) struct RunningGuest {
     reported: Vec<IpAddr>,
     pub(crate) outcome: VisitOutcome,
     location: DeviceLocation,
-    /// The addresses from the neighbor table that have last caused an early visit.
+    /// The unreported addresses that have last caused an early visit.
     rechecked: Vec<IpAddr>,
     /// The time at which the current visit has read the configuration.
     config_read: Option<Instant>,
@@ -207,8 +207,8 @@ impl RunningGuest {
         match self.outcome {
             VisitOutcome::Pending => {}
             VisitOutcome::Reported if !self.reported.is_empty() => {
-                // The guest may have a new lease.
-                let mut unreported = self.location.addresses();
+                // The guest may have a new lease, which another member may have seen first.
+                let mut unreported = [self.location.addresses(), hints()].concat();
                 unreported.retain(|address| !self.reported.contains(address));
                 if !unreported.is_empty() && unreported != self.rechecked {
                     self.rechecked = unreported;

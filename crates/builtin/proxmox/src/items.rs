@@ -25,6 +25,8 @@ pub(crate) struct ItemSettings {
     pub(crate) layer: TableLayerId,
     pub(crate) naming: MachineNaming,
     pub(crate) exclude_tag: String,
+    /// Whether the inventory knows the names from before the start.
+    pub(crate) has_history: bool,
 }
 
 /// The remedy for a VM whose agent does not help.
@@ -58,14 +60,16 @@ impl ItemSettings {
             }
             Some(item)
         };
-        ItemList {
-            items: nodes.chain(guests).filter_map(item_of).collect(),
-            reached: if cluster.is_visited() {
-                LoadState::Complete
-            } else {
-                LoadState::Partial
-            },
-        }
+        let items: Vec<_> = nodes.chain(guests).filter_map(item_of).collect();
+        let reached = if !cluster.is_visited() {
+            LoadState::Partial
+        } else if !self.has_history && items.iter().any(|item| item.is_in_doubt) {
+            // A publisher must not delete the names that such a machine has at its provider.
+            LoadState::Reduced
+        } else {
+            LoadState::Complete
+        };
+        ItemList { items, reached }
     }
 
     /// Returns the identity of a guest's item.
@@ -191,7 +195,8 @@ fn no_address(outcome: &VisitOutcome) -> NoAddress {
         VisitOutcome::Busy => NoAddress::new(
             "its agent is not asked while it is locked or paused",
             "Wait for its backup or other task to end, or resume it.",
-        ),
+        )
+        .in_doubt(),
         VisitOutcome::AgentSilent => of_agent(
             "its guest agent does not answer",
             "Install and start qemu-guest-agent in the VM.",

@@ -72,9 +72,17 @@ impl NameSource for Proxmox {
         let trust = ClusterTrust::load(self, &context.services.state_directory).await;
         let servers = Servers::new(self, trust, &context.tasks);
         let group = Arc::clone(&servers.current().url);
-        let variant = format!("{group} {} {}", self.exclude_tag, self.naming);
-        let settings = InventorySettings::of::<Self>(variant, Some(machines::no_memory));
+        // The variables stand for one cluster, whichever of its nodes they name first.
+        let variant = if self.reads_variables { "" } else { &group };
+        let settings = InventorySettings {
+            only_group: Some(Arc::clone(&group)),
+            ..InventorySettings::of::<Self>(variant.to_owned(), Some(machines::no_memory))
+        };
         let inventory = Inventory::start(settings, context).await?;
+        let zones = self.naming.zones();
+        inventory
+            .edit()
+            .forget_earlier_names(|name| !zones.iter().any(|zone| name.is_within(zone)));
         let load = SourceLoad {
             subject: format!("Proxmox at {group}").into(),
             policy: LoadPolicy {
@@ -83,7 +91,7 @@ impl NameSource for Proxmox {
                 incomplete_hint: "it does not respond, or is still being asked about its guests",
                 ..LoadPolicy::FILES
             },
-            zones: self.naming.domains(),
+            zones,
             state: inventory.load_state(),
         };
         let task = ProxmoxTask {
@@ -93,6 +101,7 @@ impl NameSource for Proxmox {
                 layer: context.layer(),
                 naming: self.naming.clone(),
                 exclude_tag: self.exclude_tag.clone(),
+                has_history: inventory.has_history(),
             },
             inventory: inventory.clone(),
             table: Arc::clone(&context.services.table),

@@ -38,8 +38,6 @@ const IDLE_FACTOR: u32 = 10;
 impl ProxmoxTask {
     /// Runs until it is cancelled. Its parts share one task, so that a newer list of items cannot be overtaken.
     pub(crate) async fn run(self) {
-        // This makes the stored items known to the first list.
-        drop(self.inventory.edit());
         let group = Arc::clone(&self.items.group);
         tokio::join!(
             self.inventory

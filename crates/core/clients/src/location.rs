@@ -27,13 +27,15 @@ pub struct DeviceLocation {
     last_probes: BTreeMap<Ipv4Addr, Instant>,
 }
 
-/// An address that the device has or had. The fields are `None` for one from before a restart.
+/// An address that the device has or had. The options are `None` for one from before a restart.
 #[derive(Clone, Copy, Debug)]
 struct KnownAddress {
     address: Ipv4Addr,
     mac: Option<MacAddress>,
     first_confirmed: Option<Instant>,
     last_confirmed: Option<Instant>,
+    /// Whether a hint may be newer, and probing that hint cannot settle it.
+    is_contradicted: bool,
 }
 
 const MAX_ADDRESSES: usize = 16;
@@ -62,6 +64,7 @@ impl DeviceLocation {
             mac: None,
             first_confirmed: None,
             last_confirmed: None,
+            is_contradicted: false,
         });
         Self {
             known: known.collect(),
@@ -101,7 +104,7 @@ impl DeviceLocation {
 
         // The latest address stays although it does not answer, because the device may be asleep.
         self.known.sort_by_key(|known| known.last_confirmed);
-        let latest = self.known.pop();
+        let latest = self.known.pop_if(|known| !known.is_contradicted);
         self.known.retain(|known| view.may_answer(known.address));
         self.known.truncate(MAX_ADDRESSES - 1);
         self.known.extend(latest);
@@ -122,6 +125,7 @@ impl DeviceLocation {
         view: &mut NeighborView,
         now: Instant,
     ) {
+        self.mark_contradicted(hints, view);
         let is_new = |address: &Ipv4Addr| self.known.iter().all(|known| known.address != *address);
         let mut new_hints: Vec<_> = ipv4_of(hints).filter(is_new).collect();
         let mut wanted: Vec<_> = view
@@ -165,6 +169,22 @@ impl DeviceLocation {
         }
     }
 
+    /// A device may have moved to a network that only another member sees, or while this server was stopped.
+    fn mark_contradicted(&mut self, hints: &[IpAddr], view: &NeighborView) {
+        let others: Vec<_> = ipv4_of(hints)
+            .filter(|hint| self.known.iter().all(|known| known.address != *hint))
+            .collect();
+        for known in &mut self.known {
+            let is_contradicted = others
+                .iter()
+                .any(|hint| known.last_confirmed.is_none() || !view.is_on_link(*hint));
+            if is_contradicted && !known.is_contradicted {
+                self.last_probes.remove(&known.address);
+            }
+            known.is_contradicted = is_contradicted;
+        }
+    }
+
     fn confirm(&mut self, address: Ipv4Addr, mac: MacAddress, time: Option<Instant>) {
         let earlier = self
             .known
@@ -175,6 +195,7 @@ impl DeviceLocation {
             mac: Some(mac),
             first_confirmed: earlier.and_then(|known| known.first_confirmed).or(time),
             last_confirmed: time,
+            is_contradicted: false,
         });
     }
 
@@ -200,7 +221,7 @@ impl DeviceLocation {
             None
         } else if self.is_superseded(known) {
             Some(DOUBT_PROBE_INTERVAL)
-        } else if self.in_use().count() > 1 {
+        } else if known.is_contradicted || self.in_use().count() > 1 {
             Some(OVERLAP_PROBE_INTERVAL)
         } else if view.has_entry(known.address) {
             None

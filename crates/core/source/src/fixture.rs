@@ -30,6 +30,7 @@ pub(crate) fn settings() -> InventorySettings {
         kinds: KINDS,
         variant: String::new(),
         separate_groups: Vec::new(),
+        only_group: None,
         inherits_any_variant: false,
         removal_hold: Duration::from_secs(5),
         marks_doubt: true,

@@ -2,7 +2,6 @@
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
-use std::fmt;
 use std::net::IpAddr;
 
 use portolan_problems::{Problem, ProblemKind};
@@ -11,7 +10,7 @@ use portolan_table::{LocalSource, RecordRow, TableLayerId};
 
 use crate::{Item, MemoryRefusal, NoRowsReason};
 
-/// The settings with which a directive names its machines. They are displayed as one line.
+/// The settings with which a directive names its machines.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MachineNaming {
     patterns: Vec<MachinePattern>,
@@ -107,6 +106,17 @@ impl MachineNaming {
             .collect()
     }
 
+    /// Returns the domains, and those of the reverse names.
+    pub fn zones(&self) -> Vec<Name> {
+        let mut zones = self.domains();
+        zones.extend(
+            ["in-addr.arpa", "ip6.arpa"]
+                .into_iter()
+                .flat_map(str::parse::<Name>),
+        );
+        zones
+    }
+
     /// Begins a list of the items of all machines.
     pub fn items(&self, layer: TableLayerId) -> MachineItems {
         MachineItems {
@@ -114,15 +124,6 @@ impl MachineNaming {
             ttl: self.ttl,
             owners: HashMap::new(),
         }
-    }
-}
-
-impl fmt::Display for MachineNaming {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.patterns
-            .iter()
-            .try_for_each(|pattern| write!(f, "{} ", pattern.text))?;
-        write!(f, "{}", self.ttl)
     }
 }
 

@@ -1,6 +1,7 @@
 use hyper::StatusCode;
+use portolan_source::ItemList;
 use portolan_source::machines::MachineNaming;
-use portolan_table::{LocalSource, RecordRow, TableLayerId};
+use portolan_table::{LoadState, LocalSource, RecordRow, TableLayerId};
 use serde_json::{Value, json};
 
 use super::*;
@@ -195,6 +196,30 @@ fn a_guest_in_doubt_keeps_its_name_from_a_namesake() {
     assert_eq!(lab.served(), ["", ""]);
 }
 
+#[test]
+fn the_list_is_incomplete_while_a_machine_in_doubt_may_have_had_a_name() {
+    let mut lab = Lab::new([guest(1, GuestKind::Vm)]);
+    lab.guests[0].listed.is_locked = true;
+    lab.list();
+    assert_eq!(lab.items(true).reached, LoadState::Partial);
+    lab.run(SECOND);
+    assert_eq!(lab.items(false).reached, LoadState::Reduced);
+    assert_eq!(lab.items(true).reached, LoadState::Complete);
+}
+
+#[test]
+fn an_address_that_another_member_has_found_causes_one_visit() {
+    let mut lab = Lab::new([guest(1, GuestKind::Container)]);
+    lab.run(SECOND);
+    for (last, visits) in [(1, 1), (7, 2), (7, 2)] {
+        let hints = |_: &ListedGuest| vec![[10, 0, 0, last].into()];
+        lab.cluster
+            .locate(hints, &mut NeighborView::default(), lab.start + lab.elapsed);
+        lab.run(SECOND);
+        assert_eq!(lab.times_of("/interfaces").len(), visits);
+    }
+}
+
 impl Lab {
     fn new(guests: impl IntoIterator<Item = LabGuest>) -> Self {
         Self {
@@ -274,18 +299,21 @@ impl Lab {
             .collect()
     }
 
-    /// Returns the address of each guest's name.
-    fn served(&self) -> Vec<String> {
+    fn items(&self, has_history: bool) -> ItemList<Vec<Item>> {
         let settings = ItemSettings {
             group: "lab".into(),
             layer: TableLayerId(0),
             naming: MachineNaming::new(Vec::new(), None).unwrap(),
             exclude_tag: String::new(),
+            has_history,
         };
-        let items = settings
-            .list(&self.cluster, "https://rack", |_| self.kept.clone())
-            .items;
-        items
+        settings.list(&self.cluster, "https://rack", |_| self.kept.clone())
+    }
+
+    /// Returns the address of each guest's name.
+    fn served(&self) -> Vec<String> {
+        self.items(true)
+            .items
             .iter()
             .skip(self.cluster.nodes.len())
             .map(|item| item.addresses().first().map_or_default(ToString::to_string))

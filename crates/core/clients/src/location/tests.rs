@@ -134,6 +134,28 @@ fn a_hint_that_contradicts_the_known_address_is_probed_until_it_is_settled() {
 }
 
 #[test]
+fn a_silent_address_yields_to_a_hint_that_may_be_newer() {
+    let elsewhere = IpAddr::from([198, 51, 100, 7]);
+    for (is_resumed, hint, expected) in [
+        (false, address(30), &[20][..]),
+        (false, elsewhere, &[]),
+        (true, address(30), &[]),
+    ] {
+        let mut device = Device::new();
+        device.round(2, &[(20, ViewEntry::Stale(MAC))]);
+        device.confirm(20, MAC);
+        if is_resumed {
+            device.location = DeviceLocation::resume(&[address(20)]);
+        }
+        device.hints = vec![address(20), hint];
+        let probes = device.round(60, &[(20, ViewEntry::Stale(MAC))]);
+        assert_eq!(probes.contains(&20), expected.is_empty());
+        device.round(10, &[(20, ViewEntry::Failed)]);
+        assert_eq!(device.addresses(), expected);
+    }
+}
+
+#[test]
 fn a_round_has_few_probes() {
     let entries: Vec<_> = (2..=250)
         .map(|last| (last, ViewEntry::Stale(MAC)))

@@ -143,8 +143,12 @@ impl NeighborView {
     pub(super) fn may_answer(&self, address: Ipv4Addr) -> bool {
         match self.entries.get(&address) {
             Some(entry) => *entry != ViewEntry::Failed,
-            None => self.links.has_neighbor(address.into()),
+            None => self.is_on_link(address),
         }
+    }
+
+    pub(super) fn is_on_link(&self, address: Ipv4Addr) -> bool {
+        self.links.has_neighbor(address.into())
     }
 
     pub(super) fn is_confirmed(&self, address: Ipv4Addr) -> bool {
@@ -157,7 +161,7 @@ impl NeighborView {
 
     /// Asks for a probe. Returns `false` if the address is on no link of this host, or the round is full.
     pub(super) fn probe(&mut self, address: Ipv4Addr) -> bool {
-        let is_sent = self.probes.len() < MAX_PROBES && self.links.has_neighbor(address.into());
+        let is_sent = self.probes.len() < MAX_PROBES && self.is_on_link(address);
         if is_sent {
             self.probes.push(address);
         }

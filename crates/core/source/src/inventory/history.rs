@@ -75,7 +75,7 @@ impl Inventory {
     /// host](crate::InventoryEdit::set_host_addresses).
     pub fn recall(&self, items: Vec<Item>, day: u64) {
         let mut state = self.0.state.lock();
-        state.recalled = items;
+        state.recalled = items.into_iter().map(|item| self.regrouped(item)).collect();
         state.confirmed_day = day;
         state.has_history = true;
     }
@@ -118,12 +118,19 @@ impl Inventory {
                     Tenure::Stored | Tenure::Kept => Tenure::Stored,
                     _ => Tenure::Inherited,
                 };
-                state.ledger.insert(item, tenure);
+                state.ledger.insert(self.regrouped(item), tenure);
             }
         }
         state.confirmed_day = previous.day();
         state.has_history = true;
         Ok(())
+    }
+
+    fn regrouped(&self, mut item: Item) -> Item {
+        if let Some(group) = &self.0.settings.only_group {
+            item.source.group = Arc::clone(group);
+        }
+        item
     }
 
     /// Returns whether its source may have items in a group.

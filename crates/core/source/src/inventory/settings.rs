@@ -20,6 +20,8 @@ pub struct InventorySettings {
     pub variant: String,
     /// The configured groups, if each of them can move to another directive. Each then has its own stored copy.
     pub separate_groups: Vec<Arc<str>>,
+    /// The group of all items, if there is only one. Earlier items move there, so its name may change.
+    pub only_group: Option<Arc<str>>,
     /// Whether it also inherits the items of a predecessor with another variant. The source must then
     /// [forget](crate::InventoryEdit::forget_earlier) those that its own settings exclude.
     pub inherits_any_variant: bool,
@@ -48,6 +50,7 @@ impl InventorySettings {
             kinds: S::KINDS,
             variant,
             separate_groups: Vec::new(),
+            only_group: None,
             inherits_any_variant: false,
             removal_hold: Duration::from_secs(5),
             marks_doubt: true,
