@@ -14,14 +14,15 @@ const OTHER_TOKEN: &str = "dns@pve!b=3f2b8c1e-5d47-4a90-b6e3-7c1d9f0a2e58";
 const URL: (&str, &str) = ("PROXMOX_URL", "pve1.example.org");
 
 #[test]
-fn proxmox_runs_only_with_a_url_and_a_url_without_it_causes_a_warning() -> Result<(), String> {
-    for (directive, url, source_count, warning_count) in [
-        ("proxmox", "", 0, 0),
-        ("proxmox { names {name}.lan }", "", 0, 0),
-        ("proxmox", "pve1,pve2", 1, 0),
-        ("", "pve1", 0, 1),
+fn proxmox_runs_only_with_a_url_and_unused_variables_cause_a_warning() -> Result<(), String> {
+    for (directive, url, token, source_count, warning_count) in [
+        ("proxmox", "", "", 0, 0),
+        ("proxmox { names {name}.lan }", "", "", 0, 0),
+        ("proxmox", "", TOKEN, 0, 1),
+        ("proxmox", "pve1,pve2", TOKEN, 1, 0),
+        ("", "pve1", TOKEN, 0, 1),
     ] {
-        let variables = [("PROXMOX_URL", url), ("PROXMOX_TOKEN", TOKEN)];
+        let variables = [("PROXMOX_URL", url), ("PROXMOX_TOKEN", token)];
         let loaded = load_with(&in_root(&format!("{directive} ; whoami")), &variables)?;
         let sources = &loaded.config.blocks[0].name_sources;
         assert_eq!(sources.len(), source_count, "{directive}");
