@@ -34,12 +34,12 @@ const PARTS: [Part; 3] = [
         counts: &[30, 300, 3_000],
         idle_time: Duration::from_mins(1),
     },
-    // This is long enough for another visit of each guest.
+    // This is long enough for two more visits of each guest.
     Part {
         name: "idle",
         delays: Some(ProxmoxDelays::REAL),
         counts: &[30],
-        idle_time: Duration::from_mins(20),
+        idle_time: Duration::from_mins(33),
     },
 ];
 
@@ -115,7 +115,7 @@ fn guest(number: u32) -> FakeGuest {
     } else {
         FakeGuest::vm(id, &name)
     };
-    guest.address(&address(number).to_string())
+    guest.uptime(DAY).address(&address(number).to_string())
 }
 
 fn address(number: u32) -> Ipv4Addr {

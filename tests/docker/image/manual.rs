@@ -9,6 +9,7 @@ use anyhow::{Context as _, anyhow, ensure};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use portolan_testkit::program;
+use portolan_testkit::proxmox::FakeProxmox;
 use portolan_testkit::tls::{CertificateValidity, TestAuthority};
 use portolan_testkit::wait::eventually;
 use serde_json::json;
@@ -206,6 +207,7 @@ fn example_files() -> anyhow::Result<Vec<MountedFile>> {
     Ok(vec![
         ("/certs/fullchain.pem", certificate.clone()),
         ("/certs/privkey.pem", key.clone()),
+        ("/etc/coredns/attic.token", FakeProxmox::TOKEN.to_owned()),
         ("/etc/coredns/db.example.org", ZONE.to_owned()),
         ("/etc/coredns/db.override", ZONE.to_owned()),
         ("/etc/coredns/dns.key", key.clone()),
@@ -214,6 +216,7 @@ fn example_files() -> anyhow::Result<Vec<MountedFile>> {
         ("/etc/coredns/etcd.key", key),
         ("/etc/coredns/etcd.pem", certificate),
         ("/etc/coredns/keys.conf", key_file()),
+        ("/etc/coredns/lab.token", FakeProxmox::TOKEN.to_owned()),
         ("/etc/coredns/portolan.key", key_statement("xfr")),
         ("/etc/coredns/token", "example".to_owned()),
         ("/etc/coredns/xfr.keys", key_statement("xfr")),

@@ -1,6 +1,7 @@
 //! The guests of a fake Proxmox cluster, and the replies that describe one guest.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use serde_json::{Value, json};
 
@@ -16,6 +17,7 @@ pub struct FakeGuest {
     pub(super) kind: GuestKind,
     pub(super) node: String,
     pub(super) status: String,
+    uptime: Duration,
     pub(super) agent: FakeAgent,
     name: String,
     tags: Option<String>,
@@ -79,6 +81,7 @@ impl FakeGuest {
             kind,
             node: FIRST_NODE.to_owned(),
             status: "running".to_owned(),
+            uptime: Duration::from_secs(90),
             agent: FakeAgent::Linux,
             name: name.to_owned(),
             tags: None,
@@ -119,6 +122,12 @@ impl FakeGuest {
     /// Sets the status, such as `stopped` or `paused`. An `unknown` guest is listed without a name.
     pub fn status(mut self, status: &str) -> Self {
         status.clone_into(&mut self.status);
+        self
+    }
+
+    /// Sets the time since its start, which does not advance. By default, it is still booting.
+    pub fn uptime(mut self, uptime: Duration) -> Self {
+        self.uptime = uptime;
         self
     }
 
@@ -186,7 +195,12 @@ impl FakeGuest {
         set(&mut entry, "name", self.name.as_str());
         set(&mut entry, "status", self.status.as_str());
         set(&mut entry, "template", u8::from(self.is_template));
-        set(&mut entry, "uptime", if self.is_running() { 90 } else { 0 });
+        let uptime = if self.is_running() {
+            self.uptime.as_secs()
+        } else {
+            0
+        };
+        set(&mut entry, "uptime", uptime);
         set(&mut entry, "cpu", 0.015);
         set(&mut entry, "maxcpu", 4);
         for counter in ["mem", "maxmem", "disk", "maxdisk"] {
