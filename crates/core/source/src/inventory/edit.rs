@@ -6,11 +6,11 @@ use std::time::{Duration, Instant};
 
 use parking_lot::MutexGuard;
 use portolan_file_watch::MemoryRetry;
-use portolan_memory::GrowthBudget;
+use portolan_memory::{GrowthBudget, NotEnoughMemory};
 use portolan_problems::{Problem, ProblemReporter};
 use portolan_proto::Name;
 use portolan_runtime::clock;
-use portolan_table::{LoadState, LocalSource, TableLayerId};
+use portolan_table::{LoadState, LocalSource, RecordRow, TableLayerId};
 
 use super::{InventoryState, ItemList, MemoryRefusal, Outage, SharedInventory};
 use crate::Item;
@@ -21,7 +21,7 @@ use crate::Item;
 pub struct InventoryEdit<'a> {
     shared: &'a SharedInventory,
     pub(super) state: MutexGuard<'a, InventoryState>,
-    budget: GrowthBudget,
+    budget: EditBudget,
     now: Instant,
     refusal: Option<MemoryRefusal>,
     /// Whether the source has offered all its items, so that an earlier lack of memory may be over.
@@ -30,12 +30,26 @@ pub struct InventoryEdit<'a> {
     reached: LoadState,
 }
 
+/// The memory by which an edit may let the items grow.
+#[derive(Debug)]
+struct EditBudget {
+    growth: GrowthBudget,
+    /// The memory of the stored items. It counts as used, but each of them is dropped or charged by the end of the edit.
+    credit: usize,
+}
+
+/// The least memory that a stored item takes.
+const RECALLED_ITEM_BYTES: usize = size_of::<Item>() + size_of::<RecordRow>();
+
 impl<'a> InventoryEdit<'a> {
     pub(super) fn new(shared: &'a SharedInventory) -> Self {
         let state = shared.state.lock();
         Self {
             shared,
-            budget: GrowthBudget::new(state.ledger.bytes()),
+            budget: EditBudget {
+                growth: GrowthBudget::new(state.ledger.bytes()),
+                credit: state.recalled.len() * RECALLED_ITEM_BYTES,
+            },
             state,
             now: clock::now(),
             refusal: None,
@@ -197,6 +211,14 @@ impl<'a> InventoryEdit<'a> {
         }
         let cost = cost.unwrap_or(Duration::ZERO);
         state.retry_at = is_short.then(|| now + state.retry.next_delay(cost));
+    }
+}
+
+impl EditBudget {
+    fn spend(&mut self, bytes: usize) -> Result<(), NotEnoughMemory> {
+        self.growth.spend(bytes.saturating_sub(self.credit))?;
+        self.credit = self.credit.saturating_sub(bytes);
+        Ok(())
     }
 }
 
