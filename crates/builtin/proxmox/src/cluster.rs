@@ -73,7 +73,7 @@ pub(crate) struct GuestRequest {
     step: VisitStep,
 }
 
-/// What a queue does next.
+/// The next action of a queue.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum NextAction {
     Send(GuestRequest),

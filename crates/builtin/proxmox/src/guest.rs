@@ -1,4 +1,4 @@
-//! What is known about the addresses of a running guest, and when to ask again. This does no I/O, and reads no clock.
+//! Tracks the addresses of a running guest, and schedules its requests. This does no I/O, and reads no clock.
 //!
 //! A *visit* reads the guest's configuration, and then asks the container or the VM's agent for its interfaces.
 

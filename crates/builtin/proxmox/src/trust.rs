@@ -55,7 +55,7 @@ pub(crate) struct Fingerprint([u8; SHA256_OUTPUT_LEN]);
 #[error("its certificate is not trusted")]
 pub(crate) struct UntrustedCertificate {
     pub(crate) fingerprint: Fingerprint,
-    /// What is wrong with it, if a trusted CA has signed it.
+    /// The verification error, unless the issuer is merely unknown.
     pub(crate) fault: Option<String>,
 }
 

@@ -11,7 +11,7 @@ use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
 use crate::tls::{CertificateValidity, TestAuthority, crypto_provider};
 
-/// What a client needs to reach one node of a fake cluster.
+/// The connection details of one node of a fake cluster.
 #[derive(Clone, Debug)]
 pub struct NodeEndpoint {
     /// The URL, without a path.
