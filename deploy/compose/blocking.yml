@@ -41,7 +41,8 @@ services:
       COREDNS_VERSION_PORT: "off"
       # The URLs of block lists, separated by spaces.
       BLOCKLISTS: deny.txt ${BLOCKLISTS:-}
-      # Upstream DNS servers, separated by spaces. The default is in blocking/Corefile.
+      # Upstream DNS servers, separated by spaces. They win over those that you choose in the
+      # console, and over the default in blocking/Corefile.
       UPSTREAMS: ${UPSTREAMS:-}
       # The absolute path of a reverse proxy's directory, and its settings. See docs/guides/proxy.md.
       PROXY_FILES: ${PROXY_FILES:-}

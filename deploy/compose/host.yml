@@ -31,7 +31,8 @@ services:
       HOSTIP: ${HOSTIP:-}
       # The port of /version, or `off`.
       COREDNS_VERSION_PORT: ${COREDNS_VERSION_PORT:-off}
-      # Upstream DNS servers, separated by spaces. The default is in coredns/Corefile.
+      # Upstream DNS servers, separated by spaces. They win over those that you choose in the
+      # console, and over the default in coredns/Corefile.
       UPSTREAMS: ${UPSTREAMS:-}
       # The absolute path of a reverse proxy's directory, and its settings. See docs/guides/proxy.md.
       PROXY_FILES: ${PROXY_FILES:-}

@@ -42,7 +42,8 @@ services:
     security_opt: ["no-new-privileges:true"]
     environment:
       HOSTIP: ${HOSTIP:?set it to the address of this host, such as 192.168.16.61}
-      # Upstream DNS servers, separated by spaces. The default is in coredns/Corefile.
+      # Upstream DNS servers, separated by spaces. They win over those that you choose in the
+      # console, and over the default in coredns/Corefile.
       UPSTREAMS: ${UPSTREAMS:-}
       # The absolute path of a reverse proxy's directory, and its settings. See docs/guides/proxy.md.
       PROXY_FILES: ${PROXY_FILES:-}

@@ -23,10 +23,13 @@ services:
     read_only: true
     security_opt: ["no-new-privileges:true"]
     environment:
-      # The defaults of these four are in the Corefile.
+      # The defaults of these three are in the Corefile.
       DNS_PORT: ${DNS_PORT:-}
       CONSOLE_PORT: ${CONSOLE_PORT:-}
       BIND: ${BIND:-}
+      # The domain of all generated names, in place of home.arpa. Use the same on every host.
+      HOME_DOMAIN: ${HOME_DOMAIN:-}
+      # Choose the upstreams in the console. A value here wins over that choice on this host.
       UPSTREAMS: ${UPSTREAMS:-}
       # The port of /version, or `off`.
       COREDNS_VERSION_PORT: ${COREDNS_VERSION_PORT:-off}
@@ -75,7 +78,8 @@ services:
           memory: 256M
 
   # Resolves public names from the root servers, and validates them. To use it, set
-  # COMPOSE_PROFILES=unbound and UPSTREAMS=127.0.0.1:5335.
+  # COMPOSE_PROFILES=unbound on every host, and run `portolan upstreams set 127.0.0.1:5335`.
+  # If only this host runs it, set UPSTREAMS=127.0.0.1:5335 in place of that command.
   unbound:
     profiles: [unbound]
     build: unbound

@@ -30,6 +30,8 @@ services:
     environment:
       # The secret of the DNS hosts. Portolan does not start without it.
       CLUSTER_SECRET: ${CLUSTER_SECRET:-}
+      # The HOME_DOMAIN of the DNS hosts, if they use another domain than home.arpa.
+      HOME_DOMAIN: ${HOME_DOMAIN:-}
       # The absolute path of the directory with the files of nginx, Nginx Proxy Manager, SWAG,
       # Caddy or Traefik. docs/guides/proxy.md describes it, and the three variables after it.
       PROXY_FILES: ${PROXY_FILES:-}

@@ -16,7 +16,7 @@ services:
     environment:
       DOMAIN: "home.arpa"
       DNS_PORT: "54"
-      UPSTREAMS: "8.8.8.8 1.1.1.1"
+      UPSTREAMS: ""
       HOSTIP: ""
       COREDNS_VERSION_PORT: "off"
     volumes:
@@ -33,7 +33,7 @@ services:
             en_us: The UDP and TCP port on which Portolan answers DNS queries.
         - container: UPSTREAMS
           description:
-            en_us: The upstream DNS servers for names that are not local, separated by spaces.
+            en_us: Leave this empty, and choose the upstream DNS servers in the console. Servers that you enter here win over that choice.
         - container: HOSTIP
           description:
             en_us: The IP address that container names point to. Leave it empty to detect it.
@@ -46,7 +46,7 @@ services:
             en_us: Every file in this directory is read as a hosts file.
         - container: /var/lib/portolan
           description:
-            en_us: Downloaded block lists, rules and the query log are kept here.
+            en_us: The settings, downloaded block lists and the query log are kept here.
         - container: /var/run/docker.sock
           description:
             en_us: Portolan reads the list of containers from this socket.

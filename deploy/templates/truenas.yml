@@ -17,8 +17,9 @@ services:
       DOMAIN: "home.arpa"
       # The UDP and TCP port on which Portolan answers DNS queries.
       DNS_PORT: "54"
-      # The upstream DNS servers for names that are not local, separated by spaces.
-      UPSTREAMS: "8.8.8.8 1.1.1.1"
+      # Leave this empty, and choose the upstream DNS servers in the console.
+      # Servers that you enter here win over that choice.
+      UPSTREAMS: ""
       # The IP address that container names point to. Leave it empty to detect it.
       HOSTIP: ""
       # The port of /version, or off.
@@ -28,7 +29,7 @@ services:
       # access.
       - {type: bind, source: /mnt/tank/portolan, target: /etc/hosts.d, read_only: true}
       - {type: bind, source: /var/run/docker.sock, target: /var/run/docker.sock, read_only: true}
-      # Downloaded block lists, rules and the query log are kept here.
+      # The settings, downloaded block lists and the query log are kept here.
       - {type: volume, source: state, target: /var/lib/portolan, read_only: false}
 volumes:
   state:

@@ -14,10 +14,10 @@
   <PostArgs>-conf /etc/portolan/Corefile</PostArgs>
   <Config Name="Domain" Target="DOMAIN" Default="home.arpa" Mode="" Description="Each container is named CONTAINER.DOMAIN." Type="Variable" Display="always" Required="false" Mask="false">home.arpa</Config>
   <Config Name="DNS port" Target="DNS_PORT" Default="54" Mode="" Description="The UDP and TCP port on which Portolan answers DNS queries." Type="Variable" Display="always" Required="false" Mask="false">54</Config>
-  <Config Name="Upstreams" Target="UPSTREAMS" Default="8.8.8.8 1.1.1.1" Mode="" Description="The upstream DNS servers for names that are not local, separated by spaces." Type="Variable" Display="always" Required="false" Mask="false">8.8.8.8 1.1.1.1</Config>
+  <Config Name="Upstreams" Target="UPSTREAMS" Default="" Mode="" Description="Leave this empty, and choose the upstream DNS servers in the console. Servers that you enter here win over that choice." Type="Variable" Display="advanced" Required="false" Mask="false"></Config>
   <Config Name="Host address" Target="HOSTIP" Default="" Mode="" Description="The IP address that container names point to. Leave it empty to detect it." Type="Variable" Display="always" Required="false" Mask="false"></Config>
   <Config Name="Version port" Target="COREDNS_VERSION_PORT" Default="off" Mode="" Description="The port of /version, or off." Type="Variable" Display="advanced" Required="false" Mask="false">off</Config>
   <Config Name="Hosts files" Target="/etc/hosts.d" Default="/mnt/user/appdata/portolan/hosts.d" Mode="ro" Description="Every file in this directory is read as a hosts file." Type="Path" Display="always" Required="true" Mask="false">/mnt/user/appdata/portolan/hosts.d</Config>
-  <Config Name="State" Target="/var/lib/portolan" Default="/mnt/user/appdata/portolan/state" Mode="rw" Description="Downloaded block lists, rules and the query log are kept here." Type="Path" Display="always" Required="true" Mask="false">/mnt/user/appdata/portolan/state</Config>
+  <Config Name="State" Target="/var/lib/portolan" Default="/mnt/user/appdata/portolan/state" Mode="rw" Description="The settings, downloaded block lists and the query log are kept here." Type="Path" Display="always" Required="true" Mask="false">/mnt/user/appdata/portolan/state</Config>
   <Config Name="Docker socket" Target="/var/run/docker.sock" Default="/var/run/docker.sock" Mode="ro" Description="Portolan reads the list of containers from this socket." Type="Path" Display="advanced" Required="true" Mask="false">/var/run/docker.sock</Config>
 </Container>
