@@ -107,7 +107,7 @@ pub(crate) fn expand(zone: &str) -> Result<Vec<Name>, ZoneSpecError> {
 }
 
 /// Returns the reverse zones of a range, split at the next octet (IPv4) or nibble (IPv6) boundary.
-fn reverse_zones(range: IpNet) -> Vec<Name> {
+pub fn reverse_zones(range: IpNet) -> Vec<Name> {
     let (step, length) = zone_cut(range);
     let dropped = usize::from((range.max_prefix_len() - length) / step);
     let Ok(subnets) = range.trunc().subnets(length) else {

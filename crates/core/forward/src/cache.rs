@@ -41,7 +41,7 @@ use store::CacheStore;
 
 use crate::metrics::CacheMetrics;
 use crate::query_key::QueryKey;
-use crate::{ForwardAnswer, ForwardContext, Question};
+use crate::{ForwardAnswer, ForwardConfig, ForwardContext, Question};
 
 /// The time for which our own failures are cached. It is the minimum that RFC 9520 §3.2 allows,
 /// because upstreams recover sooner than zones are repaired.
@@ -145,6 +145,15 @@ impl ResponseCache {
     pub fn flush(&self, names: &CacheFlushSelector) -> usize {
         self.generation.fetch_add(1, Ordering::SeqCst);
         self.success.flush(names) + self.denial.flush(names)
+    }
+
+    /// Takes over the answers of `previous`, apart from those whose names the `changed` directives take or took.
+    ///
+    /// Unlike a flush of `previous`, this leaves no way in for the answers that replaced upstreams still owe.
+    pub fn inherit(&self, previous: &Self, changed: &[&ForwardConfig]) {
+        let is_unaffected = |name: &Name| !changed.iter().any(|directive| directive.covers(name));
+        self.success.copy_from(&previous.success, &is_unaffected);
+        self.denial.copy_from(&previous.denial, &is_unaffected);
     }
 
     /// Returns up to `limit` names whose addresses clients have asked for and got.

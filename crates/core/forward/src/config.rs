@@ -1,5 +1,6 @@
 //! The configuration of one `forward` stanza.
 
+use std::fmt;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -9,10 +10,13 @@ use portolan_corefile::position::Located;
 use portolan_proto::{Name, Rcode, Rtype};
 
 use crate::clients::AllowFrom;
-use crate::{DohPath, single_label};
+use crate::{DohPath, UpstreamOrigin, single_label};
 
 /// Maximum number of upstreams in one `forward` directive.
 pub const MAX_UPSTREAMS: usize = 15;
+
+/// The default port of plain DNS.
+pub(crate) const DNS_PORT: u16 = 53;
 
 /// The order in which a `forward` directive tries its upstreams.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -50,6 +54,8 @@ pub struct ForwardConfig {
     /// The number of backups at the end of `upstreams`, which are asked only while all others are
     /// out of service.
     pub backup_count: usize,
+    /// The place where the upstreams come from. Default: the Corefile.
+    pub origin: UpstreamOrigin,
     /// The order in which upstreams are tried. Default: random.
     pub policy: UpstreamSelectionPolicy,
     /// The number of consecutive failed probes above which an upstream is down; 0 disables probes.
@@ -215,6 +221,12 @@ impl ForwardConfig {
         !self.private_zones_none && !self.forward_special_names
     }
 
+    /// Returns whether any answers can fall through to the next `forward` directive.
+    #[inline]
+    pub(crate) fn may_fall_through(&self) -> bool {
+        !self.next.is_empty() || self.next_on_nodata
+    }
+
     /// Returns whether `from` stands for the names without a dot.
     pub fn is_for_single_labels(&self) -> bool {
         single_label::is_zone(&self.from)
@@ -253,6 +265,72 @@ impl UpstreamConfig {
     pub fn is_encrypted(&self) -> bool {
         matches!(self, Self::Encrypted { .. })
     }
+
+    /// Returns the text that parses to this upstream, with the path of a URL.
+    pub(crate) fn to_text_with_path(&self) -> String {
+        match self.own_path() {
+            Some(path) => format!("{}{}", self.to_text_without_path(), path.as_str()),
+            None => self.to_text_without_path(),
+        }
+    }
+
+    fn own_path(&self) -> Option<&DohPath> {
+        match self {
+            Self::Encrypted {
+                transport: EncryptedTransport::Https(path),
+                ..
+            } if *path != DohPath::default() => Some(path),
+            _ => None,
+        }
+    }
+
+    fn to_text_without_path(&self) -> String {
+        match self {
+            Self::Addr(address) => with_port(&address.ip().to_string(), address.port(), DNS_PORT),
+            Self::Scoped {
+                address,
+                interface,
+                port,
+            } => with_port(&format!("{address}%{interface}"), *port, DNS_PORT),
+            Self::File(path) => path.display().to_string(),
+            Self::Hostname { host, port } if host.contains('.') => with_port(host, *port, DNS_PORT),
+            // Without its port, it could be read as a provider.
+            Self::Hostname { host, port } => format!("{host}:{port}"),
+            Self::Encrypted {
+                transport,
+                host,
+                port,
+                server_name,
+            } => {
+                let server = match server_name {
+                    Some(name) => format!("{host}%{name}"),
+                    None => host.clone(),
+                };
+                let server = with_port(&server, *port, transport.default_port());
+                match transport {
+                    EncryptedTransport::Tls => format!("tls://{server}"),
+                    EncryptedTransport::Https(_) => format!("https://{server}"),
+                }
+            }
+        }
+    }
+}
+
+/// Writes the upstream as in a Corefile, but without the path of a URL, which may identify an account.
+impl fmt::Display for UpstreamConfig {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let path = self.own_path().map_or("", |_| "/...");
+        write!(f, "{}{path}", self.to_text_without_path())
+    }
+}
+
+impl EncryptedTransport {
+    pub(crate) fn default_port(&self) -> u16 {
+        match self {
+            Self::Tls => 853,
+            Self::Https(_) => 443,
+        }
+    }
 }
 
 impl Default for ForwardConfig {
@@ -266,6 +344,7 @@ impl Default for ForwardConfig {
             private_zones_none: false,
             upstreams: Vec::new(),
             backup_count: 0,
+            origin: UpstreamOrigin::Corefile,
             policy: UpstreamSelectionPolicy::Random,
             max_fails: 2,
             expire: Duration::from_secs(10),
@@ -302,6 +381,17 @@ impl Default for HealthCheckConfig {
             domain: Name::root(),
             strict: false,
         }
+    }
+}
+
+/// Appends a port to a host unless it is the default, with brackets around an IPv6 address.
+fn with_port(host: &str, port: u16, default_port: u16) -> String {
+    if port == default_port {
+        host.to_owned()
+    } else if host.contains(':') {
+        format!("[{host}]:{port}")
+    } else {
+        format!("{host}:{port}")
     }
 }
 

@@ -11,7 +11,7 @@ use tokio_util::task::TaskTracker;
 
 use crate::clients::NeighborNetworks;
 use crate::sockets::SocketRegistry;
-use crate::{ChallengeNames, ForwardMetrics, SocketBudget};
+use crate::{ChallengeNames, ForwardMetrics, LoopWatch, SocketBudget};
 
 /// The default limit on queries waiting for upstreams, each of which uses about 10 kB. See
 /// [`ForwardContext::with_max_in_flight`].
@@ -50,6 +50,7 @@ pub struct ForwardContext {
     /// The top-level domains that are private because they have local names.
     pub(crate) own_domains: Arc<OwnTopLevelDomains>,
     pub(crate) challenges: Arc<ChallengeNames>,
+    pub(crate) loop_watch: Arc<LoopWatch>,
 }
 
 impl ForwardContext {
@@ -69,6 +70,7 @@ impl ForwardContext {
             neighbors: NeighborNetworks::default(),
             own_domains: Arc::default(),
             challenges: Arc::default(),
+            loop_watch: Arc::default(),
         }
     }
 
@@ -108,6 +110,12 @@ impl ForwardContext {
     /// Shares the targets of ACME aliases with other server blocks, which may forward them.
     pub fn with_challenges(mut self, challenges: Arc<ChallengeNames>) -> Self {
         self.challenges = challenges;
+        self
+    }
+
+    /// Lets `watch` see the queries, because the servers on trial would become upstreams of this block.
+    pub fn with_loop_watch(mut self, watch: Arc<LoopWatch>) -> Self {
+        self.loop_watch = watch;
         self
     }
 

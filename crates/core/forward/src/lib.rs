@@ -18,7 +18,8 @@
 //! ([`stanza::policy`]), when to probe an upstream ([`upstream::health`]), and what to cache for
 //! how long ([`cache`]). The code around them only does I/O.
 //!
-//! [`forward_setup`] and [`cache_setup`] parse the two directives.
+//! [`forward_setup`] and [`cache_setup`] parse the two directives. [`apply_choices`] adds the
+//! upstreams from the settings, which an [`UpstreamTrial`] tests beforehand.
 //!
 //! The crate does not listen for clients, and knows only the top-level domains of local names. It
 //! looks at a client only to check the address ranges that a stanza serves.
@@ -27,6 +28,7 @@
 
 mod answer;
 mod cache;
+mod choice;
 mod clients;
 mod config;
 mod context;
@@ -51,6 +53,10 @@ pub use cache::{
     PeekedCacheAnswer, PrefetchConfig, ResponseCache, ServeStaleConfig, ServeStaleMode,
     setup as cache_setup,
 };
+pub use choice::{
+    ChoiceOverride, PROVIDERS, Provider, ServerList, UpstreamChoice, UpstreamOrigin, UpstreamZone,
+    apply_choices, overriding_line, stanza_for_choice,
+};
 pub use clients::{AllowFrom, AllowedClients, NeighborNetworks, client_network};
 pub use config::{
     DohMethod, EncryptedTransport, ForwardConfig, HealthCheckConfig, MAX_UPSTREAMS, UpstreamConfig,
@@ -68,6 +74,7 @@ pub use private_zones::{
 pub use problems::{LOOP, NO_UPSTREAM};
 pub use question::{Question, Transport};
 pub use resolver::challenges::ChallengeNames;
+pub use resolver::loop_watch::LoopWatch;
 pub use resolver::loops::QueryOrigin;
 pub use resolver::{ForwardPreview, ImmediateAnswer, Resolver, UnfinishedQuery};
 pub use single_label::SINGLE_LABEL_ZONE;
@@ -76,5 +83,6 @@ pub use stanza::error::StanzaBuildError;
 pub use stanza::maintenance::{PreviousForwardStanzas, UnstartedForwardStanza};
 pub use stanza::origin::interface_index;
 pub use stanza::race::TOTAL_BUDGET;
+pub use stanza::trial::{ServerVerdict, TrialOutcome, UpstreamTrial};
 pub use stanza::{ForwardStanza, MAX_INLINE_WAIT, setup as forward_setup};
 pub use upstream::state::{UpstreamStatus, UpstreamTransport};

@@ -11,8 +11,8 @@ use tokio_rustls::rustls::{
     CertificateError, {self},
 };
 
-use crate::UpstreamTransport;
 use crate::upstream::error::ExchangeErrorKind;
+use crate::{ForwardConfig, UpstreamOrigin, UpstreamTransport, UpstreamZone};
 
 /// The problem of a zone whose upstreams all fail.
 pub const NO_UPSTREAM: ProblemKind = ProblemKind::critical("no_upstream");
@@ -341,6 +341,25 @@ pub(crate) fn clients_refused(
         ))
 }
 
+/// Returns the sentence that says how a directive gets other upstreams, unless that takes an edit of the Corefile.
+pub(crate) fn change_advice(config: &ForwardConfig) -> Option<String> {
+    const COMMAND: &str = "portolan upstreams set SERVER";
+    Some(match config.origin {
+        UpstreamOrigin::Corefile => return None,
+        UpstreamOrigin::Variable => format!(
+            "To use other servers, change the variable UPSTREAMS, or remove it and run `{COMMAND}`."
+        ),
+        _ if config.from.is_root() => {
+            format!("To use other servers, run `{COMMAND}`, or open the page Upstreams.")
+        }
+        _ if config.merged.is_empty() => {
+            let zone = UpstreamZone::from(config.from.clone());
+            format!("To use other servers, run `{COMMAND} --zone {zone}`.")
+        }
+        _ => format!("To use other servers, run `{COMMAND} --zone RANGE`."),
+    })
+}
+
 /// Marks a problem report as affecting one zone, if `zones` contains exactly one and it is not the
 /// root.
 pub(crate) fn within(problem: Problem, zones: &[Name]) -> Problem {
@@ -385,8 +404,7 @@ fn remedy(upstream: &str, cause: &ExchangeErrorKind) -> String {
             )
         }
         ExchangeErrorKind::ServerFailure(Rcode::REFUSED) => format!(
-            "Use another upstream, in the variable UPSTREAMS if the Corefile has it, as the shipped \
-             ones do, or else in the forward directive. If you run {upstream} yourself, allow this \
+            "Use another upstream. If you run {upstream} yourself, allow this \
              host's queries there (access-control in Unbound, allow-recursion in BIND), or give \
              the zones that it serves a forward directive of their own."
         ),

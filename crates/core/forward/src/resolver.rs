@@ -5,6 +5,7 @@ mod fetcher;
 pub(crate) mod in_flight;
 mod inline_query;
 mod loop_timer;
+pub(crate) mod loop_watch;
 pub(crate) mod loops;
 mod preview;
 
@@ -139,6 +140,7 @@ impl Resolver {
     /// Like [`Self::cached`], but does not copy a cached response.
     pub fn immediate_answer(&self, question: &Question, now: Instant) -> Option<ImmediateAnswer> {
         if let Some(answer) = self.fetcher.special_use_answer(question) {
+            self.fetcher.context.loop_watch.note(&question.qname);
             return Some(ImmediateAnswer::Synthesized(answer));
         }
         let cache = self.fetcher.cache.as_ref()?;
@@ -181,6 +183,7 @@ impl Resolver {
         if matches!(question.qtype, Rtype::AXFR | Rtype::IXFR) {
             return Err(ForwardError::transfer());
         }
+        self.fetcher.context.loop_watch.note(&question.qname);
         if self.fetcher.loops.intercepts(question, clock::now().into()) {
             return Err(ForwardError::looped());
         }
@@ -217,6 +220,7 @@ impl Resolver {
         now: tokio::time::Instant,
     ) -> Option<InlineUpstreamQuery> {
         let fetcher = &self.fetcher;
+        fetcher.context.loop_watch.note(&question.qname);
         if matches!(question.qtype, Rtype::AXFR | Rtype::IXFR)
             || fetcher.loops.intercepts(question, now)
             || fetcher.has_stale(question, now.into_std())

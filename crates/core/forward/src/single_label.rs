@@ -19,6 +19,11 @@ pub(crate) fn matches(name: &[u8], qtype: Rtype) -> bool {
     is_one_label && !matches!(qtype, Rtype::DS | Rtype::DNSKEY | Rtype::NS | Rtype::SOA)
 }
 
+/// Returns the zone that stands for those names.
+pub(crate) fn zone() -> Name {
+    Name::from_wire(WIRE).expect("a constant name")
+}
+
 /// Returns whether a zone is the one that stands for those names.
 pub(crate) fn is_zone(zone: &Name) -> bool {
     zone.as_wire() == WIRE

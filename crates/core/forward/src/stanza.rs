@@ -18,6 +18,7 @@ mod refusals;
 pub(crate) mod resolv_conf;
 pub mod setup;
 pub(crate) mod table;
+pub(crate) mod trial;
 mod upstreams;
 
 use std::net::IpAddr;
@@ -232,8 +233,7 @@ impl ForwardStanza {
 
     /// Returns the zones in `except`, unless `next` also passes other names on to a later directive.
     pub fn zones_passed_on(&self) -> Option<&[Name]> {
-        let passes_others = !self.config.next.is_empty() || self.config.next_on_nodata;
-        (!passes_others).then_some(&self.config.except)
+        (!self.may_fall_through()).then_some(&self.config.except)
     }
 
     /// Returns the special-use zone of a name that this stanza matches, but does not forward.
@@ -530,7 +530,7 @@ impl ForwardStanza {
 
     /// Returns whether any answers can fall through to the next `forward` directive.
     pub(crate) fn may_fall_through(&self) -> bool {
-        !self.config.next.is_empty() || self.config.next_on_nodata
+        self.config.may_fall_through()
     }
 
     /// Returns whether this answer makes the query fall through to the next `forward` directive. A

@@ -114,6 +114,13 @@ impl CacheStore {
         dropped.into_inner()
     }
 
+    /// Adds the entries of `other` whose names are `wanted`. Both stores share them afterwards.
+    pub(super) fn copy_from(&self, other: &Self, wanted: &dyn Fn(&Name) -> bool) {
+        for (key, entry) in other.entries.iter().filter(|(key, _)| wanted(&key.name)) {
+            self.entries.insert(key, entry);
+        }
+    }
+
     /// Returns the names of up to `limit` entries for IPv4 addresses, in no particular order.
     pub(crate) fn host_names(&self, limit: usize) -> Vec<Name> {
         self.entries

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use portolan_proto::{Name, Rcode};
 
 use super::ForwardStanza;
-use crate::Resolver;
 use crate::upstream::Upstream;
 use crate::upstream::error::ExchangeErrorKind;
 use crate::upstream::health::UpstreamCondition;
+use crate::{Resolver, UpstreamConfig, problems};
 
 impl Resolver {
     /// Returns whether the `forward` directives for all names work, or `None` if there are none.
@@ -38,6 +38,14 @@ impl Resolver {
         }
     }
 
+    /// Iterates over the configured upstreams that get public names while they work.
+    pub fn public_upstreams(&self) -> impl Iterator<Item = &UpstreamConfig> {
+        self.default_chain().into_iter().flat_map(|stanza| {
+            let config = &stanza.config;
+            &config.upstreams[..config.upstreams.len().saturating_sub(config.backup_count)]
+        })
+    }
+
     /// Returns the first directive for all names, and those that `next` reaches from it.
     fn default_chain(&self) -> Vec<&ForwardStanza> {
         let mut chain = Vec::new();
@@ -59,6 +67,11 @@ impl ForwardStanza {
     /// Returns the zones that the directive forwards, or the first 64 of them.
     pub fn forwarded_zones(&self) -> &[Name] {
         &self.scope
+    }
+
+    /// Returns the sentence that says how to use other upstreams, unless that takes an edit of the Corefile.
+    pub fn change_advice(&self) -> Option<String> {
+        problems::change_advice(&self.config)
     }
 
     /// Returns whether an upstream works, and none denies every name.

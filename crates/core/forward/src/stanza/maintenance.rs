@@ -253,7 +253,10 @@ fn inherit(
 /// are given by name are left out, so that none decides on its own address. A name with a single
 /// label is local, and is not sent to public addresses. The directives after `forward .` follow,
 /// because its own upstreams may all have names, or be down.
-fn lookup_upstreams(block: &[Weak<ForwardStanza>], name: &Name) -> Vec<Vec<Arc<Upstream>>> {
+pub(super) fn lookup_upstreams(
+    block: &[Weak<ForwardStanza>],
+    name: &Name,
+) -> Vec<Vec<Arc<Upstream>>> {
     let qname = Qname::from(name);
     let mut found = Vec::new();
     let stanzas = block

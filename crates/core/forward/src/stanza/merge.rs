@@ -141,7 +141,7 @@ fn is_mergeable(from: &Name, settings: &ForwardConfig) -> bool {
 
 /// Returns whether a line passes none of the names in its zone on to later lines.
 fn takes_all_names(settings: &ForwardConfig) -> bool {
-    settings.except.is_empty() && settings.next.is_empty() && !settings.next_on_nodata
+    settings.except.is_empty() && !settings.may_fall_through()
 }
 
 impl LineGroup {

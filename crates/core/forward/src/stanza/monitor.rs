@@ -89,7 +89,7 @@ impl UpstreamProblemMonitor {
         let denying = upstreams
             .iter()
             .filter(|upstream| upstream.condition() == UpstreamCondition::DeniesAll)
-            .map(|upstream| problems::upstream_denies_all(upstream.label()));
+            .map(|upstream| with_advice(problems::upstream_denies_all(upstream.label()), stanza));
         self.reporter
             .replace(problems::UPSTREAM_DENIES_ALL, denying);
         self.report_loops(upstreams);
@@ -131,7 +131,7 @@ impl UpstreamProblemMonitor {
         };
         let partial = partial_outages
             .iter()
-            .map(|outage| self.scoped(describe(outage)));
+            .map(|outage| self.scoped(with_advice(describe(outage), stanza)));
         self.reporter
             .replace_with(problems::UPSTREAM_FAILS, partial, |_| {});
 
@@ -144,7 +144,7 @@ impl UpstreamProblemMonitor {
         let total = failing_zones
             .iter()
             .take(MAX_ZONES)
-            .map(|zone| problems::no_upstream(zone, &outages));
+            .map(|zone| with_advice(problems::no_upstream(zone, &outages), stanza));
         self.reporter.replace(problems::NO_UPSTREAM, total);
     }
 
@@ -253,6 +253,14 @@ impl UpstreamProblemMonitor {
     fn scoped(&self, problem: Problem) -> Problem {
         problems::within(problem, &self.zones)
     }
+}
+
+fn with_advice(problem: Problem, stanza: &ForwardStanza) -> Problem {
+    let Some(advice) = stanza.change_advice() else {
+        return problem;
+    };
+    let remedy = format!("{} {advice}", problem.remedy);
+    problem.with_remedy(remedy)
 }
 
 fn names(outages: &[UpstreamOutage]) -> BTreeSet<String> {

@@ -1,7 +1,7 @@
 //! Parses the `forward` directive, which forwards queries to upstream servers.
 
 mod property;
-mod upstream;
+pub(crate) mod upstream;
 
 use std::net::IpAddr;
 
@@ -18,8 +18,8 @@ use portolan_proto::Name;
 pub use property::read_allow_from;
 
 use super::merge::merge_lines;
-use crate::TOTAL_BUDGET;
 use crate::config::{ForwardConfig, MAX_UPSTREAMS, UpstreamConfig};
+use crate::{Provider, TOTAL_BUDGET, UpstreamOrigin, choice};
 
 /// The syntax of `forward`.
 pub const FORM: DirectiveSyntax = DirectiveSyntax::new("forward FROM TO...")
@@ -31,7 +31,10 @@ pub const FORM: DirectiveSyntax = DirectiveSyntax::new("forward FROM TO...")
     .properties(property::PROPERTIES);
 
 /// The word in front of the first upstream that is a backup.
-const BACKUP_PREFIX: &str = "backup=";
+pub(crate) const BACKUP_PREFIX: &str = "backup=";
+
+/// The variable that wins over the setting for public names.
+const UPSTREAMS_VARIABLE: &str = "UPSTREAMS";
 
 /// Parses the `forward` directives of a server block, in the order in which they are tried.
 pub fn setup(
@@ -55,6 +58,7 @@ fn setup_one(
     let zones = scope.sink.ok_or_record(zones).unwrap_or_default();
     let mut forward = ForwardConfig {
         from: zones.first().cloned().unwrap_or_else(Name::root),
+        origin: origin_of(scope, directive),
         ..ForwardConfig::default()
     };
     let read = read_upstreams(&mut words, scope, &mut forward);
@@ -79,6 +83,25 @@ fn setup_one(
         .map(|zone| Located::new(zone, position))
         .collect();
     Some(Located::new(forward, position))
+}
+
+/// Returns where the upstreams of a directive come from.
+fn origin_of(scope: &DirectiveParseContext<'_>, directive: &RawDirective) -> UpstreamOrigin {
+    let mut properties = directive.block.iter().flatten();
+    if !properties.any(|property| property.name.text == property::SETTINGS) {
+        return UpstreamOrigin::Corefile;
+    }
+
+    // The variable is expanded by now, and may be set although this line does not use it.
+    let variable = scope.variable(UPSTREAMS_VARIABLE).unwrap_or_default();
+    let is_used = choice::words(&variable)
+        .next()
+        .is_some_and(|first| directive.arguments.iter().any(|token| token.text == first));
+    if is_used {
+        UpstreamOrigin::Variable
+    } else {
+        UpstreamOrigin::Default
+    }
 }
 
 /// Parses the `FROM` argument of `forward`: a zone, or an address range with its reverse zones.
@@ -116,7 +139,6 @@ fn read_upstreams(
             "all upstreams are backups; write at least one before '{BACKUP_PREFIX}'"
         )));
     }
-    forward.backup_count = tokens.len() - main_count;
     for (index, token) in tokens.iter().enumerate() {
         if token.text == "backup" && index + 1 < main_count {
             let message = format!(
@@ -125,15 +147,18 @@ fn read_upstreams(
             );
             scope.sink.warn(&token.position, message);
         }
-        let upstream = upstream::parse(token.text.trim_prefix(BACKUP_PREFIX))
+        let upstreams = parse_argument(token.text.trim_prefix(BACKUP_PREFIX), forward.origin)
             .map_err(|message| words.error_at(token, message));
-        let Some(upstream) = scope.sink.ok_or_record(upstream) else {
+        let Some(upstreams) = scope.sink.ok_or_record(upstreams) else {
             // It has its own error, and counts so that no second one says that there are none.
             count += 1;
             continue;
         };
-        count += upstream::count(&upstream, &token.position, scope.sink);
-        forward.upstreams.push(upstream);
+        for upstream in upstreams {
+            count += upstream::count(&upstream, &token.position, scope.sink);
+            forward.backup_count += usize::from(index >= main_count);
+            forward.upstreams.push(upstream);
+        }
     }
     if count == 0 {
         return Err(words.error("no valid upstream addresses found"));
@@ -147,6 +172,31 @@ fn read_upstreams(
     Ok(())
 }
 
+/// Parses one `TO` argument. Without `settings`, the name of a provider is a host name, as in CoreDNS.
+fn parse_argument(text: &str, origin: UpstreamOrigin) -> Result<Vec<UpstreamConfig>, String> {
+    match Provider::named(text) {
+        Some(provider) if origin.takes_settings() => Ok(provider.upstreams()),
+        _ => Ok(vec![upstream::parse(text)?]),
+    }
+}
+
+/// Returns why a directive with `settings` could not take any servers that are chosen.
+fn obstacle_to_settings(forward: &ForwardConfig) -> Option<&'static str> {
+    if !forward.from.is_root() {
+        Some("'settings' belongs into the directive for all names, 'forward .'")
+    } else if forward.tls.server_name.is_some() {
+        Some(
+            "tls_servername would apply to the servers of the settings too; write tls://ADDRESS%NAME",
+        )
+    } else if forward.max_fails == 0 {
+        Some(
+            "'settings' depends on the health tests, which 'max_fails 0' turns off; remove one of the two",
+        )
+    } else {
+        None
+    }
+}
+
 /// Checks the constraints that span several properties of a `forward` directive. `has_tls` is
 /// whether it has the `tls` property.
 fn check(
@@ -155,6 +205,11 @@ fn check(
     forward: &ForwardConfig,
     has_tls: bool,
 ) {
+    if forward.origin.takes_settings()
+        && let Some(message) = obstacle_to_settings(forward)
+    {
+        scope.error_at(&directive.name, message);
+    }
     if let Some(age) = forward.max_age
         && age < forward.expire
     {
@@ -196,8 +251,9 @@ fn check(
              TLS servernames are set",
         );
     }
-    let encrypted = forward.upstreams.iter().any(UpstreamConfig::is_encrypted);
-    if !encrypted && (has_tls || forward.tls.server_name.is_some()) {
+    let may_encrypt = forward.origin.takes_settings()
+        || forward.upstreams.iter().any(UpstreamConfig::is_encrypted);
+    if !may_encrypt && (has_tls || forward.tls.server_name.is_some()) {
         scope.warn_ignored(
             &directive.name,
             IgnoredDirectiveExtent::Part,

@@ -16,6 +16,9 @@ use crate::config::{
     DohMethod, ForwardConfig, HealthCheckConfig, UpstreamSelectionPolicy, UpstreamTlsConfig,
 };
 
+/// The property with which a directive asks for the upstreams in the settings.
+pub(super) const SETTINGS: &str = "settings";
+
 /// Parses one property of a `forward` directive. Relative paths are resolved against `root`.
 pub(super) fn read(
     words: &mut ArgumentCursor<'_>,
@@ -29,6 +32,8 @@ pub(super) fn read(
         return Ok(());
     }
     match property.text.as_str() {
+        // It has been read before the upstreams, whose meaning it changes.
+        SETTINGS => words.end()?,
         "except" => forward.except.extend(read_zones(words)?),
         "local_zones" => forward.local_zones.extend(read_zones(words)?),
         "private_zones" if is_none_next(words) => {
@@ -300,6 +305,7 @@ fn suggest_clients(words: &ArgumentCursor<'_>, token: &Token, error: ConfigError
 
 /// The syntax of the properties of `forward`.
 pub(super) const PROPERTIES: &[PropertySyntax] = &[
+    PropertySyntax::flag("settings"),
     PropertySyntax::words("except NAME..."),
     PropertySyntax::words("local_zones ZONE..."),
     PropertySyntax::words("private_zones none|ZONE..."),

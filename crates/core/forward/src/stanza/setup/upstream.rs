@@ -10,15 +10,25 @@ use portolan_corefile::foreign_syntax::hostname;
 use portolan_corefile::position::SourcePosition;
 
 use crate::DohPath;
-use crate::config::{EncryptedTransport, UpstreamConfig};
+use crate::config::{DNS_PORT, EncryptedTransport, UpstreamConfig};
 
 /// Parses one upstream, as given in a `TO` argument of `forward`.
+pub(super) fn parse(text: &str) -> Result<UpstreamConfig, String> {
+    if !text.contains("://") && is_path(text) {
+        return Ok(UpstreamConfig::File(PathBuf::from(text)));
+    }
+    parse_without_files(text, not_address)
+}
+
+/// Parses an upstream that is not a file. `not_address` words the error for a text that has no known form.
 ///
 /// No error quotes the path of a URL, because it may identify an account.
-pub(super) fn parse(text: &str) -> Result<UpstreamConfig, String> {
+pub(crate) fn parse_without_files(
+    text: &str,
+    not_address: fn(&str) -> String,
+) -> Result<UpstreamConfig, String> {
     let (scheme, rest) = match text.split_once("://") {
         Some((scheme, rest)) => (Some(scheme), rest),
-        None if is_path(text) => return Ok(UpstreamConfig::File(PathBuf::from(text))),
         None => (None, text),
     };
     let (server, path) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
@@ -42,7 +52,7 @@ pub(super) fn parse(text: &str) -> Result<UpstreamConfig, String> {
     {
         return Ok(UpstreamConfig::Addr(SocketAddr::new(address, port)));
     }
-    parse_server(transport, server).map_err(|message| {
+    parse_server(transport, server, not_address).map_err(|message| {
         match foreign_syntax::translate_upstream(shown) {
             Some(remedy) if path.len() > 1 => format!("{message} (write {remedy}/PATH)"),
             Some(remedy) => format!("{message} (write {remedy})"),
@@ -83,6 +93,7 @@ pub(super) fn count(
 fn parse_server(
     transport: Option<EncryptedTransport>,
     text: &str,
+    not_address: fn(&str) -> String,
 ) -> Result<UpstreamConfig, String> {
     let (host, zone, port) = split(text).ok_or_else(|| not_address(text))?;
     let port = match port {
@@ -91,7 +102,9 @@ fn parse_server(
             .ok()
             .filter(|port| *port > 0)
             .ok_or_else(|| format!("invalid port in upstream {text:?}"))?,
-        None => default_port(transport.as_ref()),
+        None => transport
+            .as_ref()
+            .map_or(DNS_PORT, EncryptedTransport::default_port),
     };
     let zone = match zone {
         Some("") => return Err(not_address(text)),
@@ -166,14 +179,6 @@ fn transport_of(scheme: &str, text: &str) -> Result<Option<EncryptedTransport>, 
     }
 }
 
-fn default_port(transport: Option<&EncryptedTransport>) -> u16 {
-    match transport {
-        None => 53,
-        Some(EncryptedTransport::Tls) => 853,
-        Some(EncryptedTransport::Https(_)) => 443,
-    }
-}
-
 /// Returns whether `text` looks like a path, or is no address and names an existing file.
 fn is_path(text: &str) -> bool {
     if text.parse::<IpAddr>().is_ok() || text.parse::<SocketAddr>().is_ok() {
@@ -184,8 +189,8 @@ fn is_path(text: &str) -> bool {
 
 /// Returns the error message for a text that is not a valid upstream.
 fn not_address(text: &str) -> String {
-    let advice = if text.contains([';', '"']) {
-        " (here and in UPSTREAMS, separate upstreams with spaces, and use no quotes)"
+    let advice = if text.contains('"') {
+        " (here and in UPSTREAMS, use no quotes)"
     } else {
         " (correct the variable UPSTREAMS if it is set, or else this line)"
     };

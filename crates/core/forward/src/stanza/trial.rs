@@ -1,0 +1,264 @@
+//! Tests the upstreams of a `forward` directive that does not run yet.
+//!
+//! A trial has its own connections and metrics, raises no problem, and leaves nothing behind.
+
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::sync::Arc;
+
+use futures_util::future::join_all;
+use portolan_proto::{Class, Message, Name, Rcode, Rtype, Section, is_reverse};
+use portolan_runtime::Tasks;
+use prometheus::Registry;
+use tokio::time::Instant;
+use tokio_util::sync::DropGuard;
+
+use super::lookup::{BootstrapServers, address};
+use super::maintenance::{UnstartedForwardStanza, lookup_upstreams};
+use super::origin::{UpstreamAddressSource, targets};
+use super::{ForwardStanza, build_upstreams};
+use crate::upstream::Upstream;
+use crate::upstream::exchange::is_usable_rcode;
+use crate::{
+    ForwardConfig, ForwardContext, ForwardMetrics, NeighborNetworks, Question, StanzaBuildError,
+    TOTAL_BUDGET, UpstreamConfig, UpstreamZone,
+};
+
+/// The servers of a directive, ready to be asked.
+#[derive(Debug)]
+pub struct UpstreamTrial {
+    /// The first zone of the directive.
+    zone: Name,
+    servers: Vec<TrialServer>,
+    _cancel_on_drop: DropGuard,
+}
+
+#[derive(Debug)]
+struct TrialServer {
+    config: UpstreamConfig,
+    is_backup: bool,
+    /// An upstream for each of its addresses, or the reason why its host name has none.
+    upstreams: Result<Vec<Arc<Upstream>>, String>,
+}
+
+/// The result of a trial for one server.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ServerVerdict {
+    /// The server.
+    pub server: UpstreamConfig,
+    /// Whether it is a backup.
+    pub is_backup: bool,
+    /// The best result among its addresses.
+    pub outcome: TrialOutcome,
+}
+
+/// What a server has done with the queries of a trial, from best to worst.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum TrialOutcome {
+    /// It answers.
+    Answers,
+    /// It denies or blocks names that exist and that no filter lists.
+    DeniesAll,
+    /// It responds only with errors, such as this one.
+    Declines(Rcode),
+    /// It gives no response. The text is a predicate, such as `times out`.
+    Fails(String),
+}
+
+/// Names that have an address on the Internet, and that no filter has a reason to block.
+const KNOWN_HOSTS: [&str; 2] = ["example.com", "a.root-servers.net"];
+
+impl UpstreamTrial {
+    /// Looks up the host names of the servers in `config`, as it would be done in a block with the
+    /// directives `block`.
+    ///
+    /// # Errors
+    ///
+    /// Fails if this host could not run the directive.
+    pub async fn prepare(
+        config: &ForwardConfig,
+        block: &[ForwardConfig],
+        neighbors: &NeighborNetworks,
+    ) -> Result<Self, StanzaBuildError> {
+        let tasks = Tasks::default();
+        let cancel_on_drop = tasks.cancel_on_drop();
+        let metrics =
+            ForwardMetrics::register(&Registry::new()).expect("a new registry has no such metrics");
+        let context = ForwardContext::new(&tasks, metrics).with_neighbors(neighbors.clone());
+        let UnstartedForwardStanza {
+            forward,
+            mut origins,
+        } = ForwardStanza::prepare([], config.clone(), &context).await?;
+
+        let hosts: Vec<_> = config
+            .upstreams
+            .iter()
+            .filter_map(UpstreamConfig::host_name)
+            .collect();
+        let mut siblings = Vec::new();
+        for sibling in block
+            .iter()
+            .filter(|sibling| hosts.iter().any(|host| sibling.covers(host)))
+        {
+            siblings.push(
+                ForwardStanza::prepare([], sibling.clone(), &context)
+                    .await?
+                    .forward,
+            );
+        }
+        let weak_siblings: Vec<_> = siblings.iter().map(Arc::downgrade).collect();
+        let bootstrap = |name: &Name| BootstrapServers {
+            resolver: config.resolver.clone(),
+            upstreams: lookup_upstreams(&weak_siblings, name),
+        };
+        join_all(origins.iter_mut().map(|origin| origin.check(&bootstrap))).await;
+
+        let first_backup = origins.len() - config.backup_count;
+        let servers = config
+            .upstreams
+            .iter()
+            .zip(&origins)
+            .enumerate()
+            .map(|(index, (server, origin))| TrialServer {
+                config: server.clone(),
+                is_backup: index >= first_backup,
+                upstreams: upstreams_of(origin, &forward),
+            })
+            .collect();
+        Ok(Self {
+            zone: config.from.clone(),
+            servers,
+            _cancel_on_drop: cancel_on_drop,
+        })
+    }
+
+    /// Makes up names in `zone` that no server knows, and that a server therefore passes on if it passes on any.
+    pub fn unknown_names(zone: &UpstreamZone) -> Vec<Name> {
+        let label = format!("portolan-check-{:08x}", rand::random::<u32>());
+        let text = match zone {
+            UpstreamZone::Public => format!("{label}.example.com"),
+            UpstreamZone::Domain(_) => format!("{label}.{zone}"),
+            UpstreamZone::SingleLabel => label,
+            // dnsmasq keeps back only the reverse names that are well-formed. One of two addresses is unused.
+            UpstreamZone::Range(range) => {
+                let random = || Name::reverse(random_address(range.network(), range.hostmask()));
+                return vec![random(), random()];
+            }
+        };
+        text.parse().into_iter().collect()
+    }
+
+    /// Asks all servers for names that show whether they work, and for the [`Self::unknown_names`].
+    pub async fn run(&self, unknown_names: &[Name]) -> Vec<ServerVerdict> {
+        let verdicts = self.servers.iter().map(async |server| {
+            let outcome = match &server.upstreams {
+                Ok(upstreams) => {
+                    let tests = upstreams
+                        .iter()
+                        .map(|upstream| self.test(upstream, unknown_names));
+                    let outcomes = join_all(tests).await;
+                    outcomes.into_iter().min().unwrap_or(TrialOutcome::Answers)
+                }
+                Err(reason) => TrialOutcome::Fails(reason.clone()),
+            };
+            ServerVerdict {
+                server: server.config.clone(),
+                is_backup: server.is_backup,
+                outcome,
+            }
+        });
+        join_all(verdicts).await
+    }
+
+    /// Asks the first server for the name of an address.
+    pub async fn name_of(&self, address: IpAddr) -> Option<Name> {
+        let upstream = self.servers.first()?.upstreams.as_ref().ok()?.first()?;
+        let response = ask(upstream, &Name::reverse(address), Rtype::PTR)
+            .await
+            .ok()?;
+        response
+            .records()
+            .find(|record| record.section == Section::Answer && record.rtype == Rtype::PTR)?
+            .rdata_name()
+    }
+
+    async fn test(&self, upstream: &Upstream, unknown_names: &[Name]) -> TrialOutcome {
+        let for_unknown = join_all(unknown_names.iter().map(|name| {
+            let qtype = if is_reverse(name.as_wire()) {
+                Rtype::PTR
+            } else {
+                Rtype::A
+            };
+            ask(upstream, name, qtype)
+        }));
+
+        let outcomes: Vec<_> = if self.zone.is_root() {
+            let hosts: Vec<Name> = KNOWN_HOSTS.iter().flat_map(|host| host.parse()).collect();
+            let for_hosts = join_all(hosts.iter().map(|host| ask(upstream, host, Rtype::A)));
+            let (responses, _) = tokio::join!(for_hosts, for_unknown);
+            responses.into_iter().map(judge_known_host).collect()
+        } else {
+            // The zone for the names without a dot has no apex to ask for.
+            let has_apex = !crate::single_label::is_zone(&self.zone);
+            let apex = has_apex.then(|| ask(upstream, &self.zone, Rtype::SOA));
+            let (for_apex, responses) = tokio::join!(join_all(apex), for_unknown);
+            for_apex.into_iter().chain(responses).map(judge).collect()
+        };
+        outcomes.into_iter().min().unwrap_or(TrialOutcome::Answers)
+    }
+}
+
+fn upstreams_of(
+    origin: &UpstreamAddressSource,
+    stanza: &ForwardStanza,
+) -> Result<Vec<Arc<Upstream>>, String> {
+    match origin.outage() {
+        Some(outage) => Err(format!("{} ({})", outage.symptom, outage.cause)),
+        None => {
+            let targets = targets(std::slice::from_ref(origin));
+            Ok(build_upstreams(&targets, &[], &stanza.settings))
+        }
+    }
+}
+
+/// Sends a query, and waits as long as a client's query would. The error is a predicate.
+async fn ask(upstream: &Upstream, name: &Name, qtype: Rtype) -> Result<Message, String> {
+    let question = Question::new(name, qtype, Class::IN);
+    let response = upstream
+        .query(&question, Instant::now() + TOTAL_BUDGET)
+        .await;
+    response.map_err(|error| format!("{} ({})", error.cause.symptom(), error.cause))
+}
+
+fn judge(response: Result<Message, String>) -> TrialOutcome {
+    match response {
+        Ok(message) if is_usable_rcode(message.rcode()) => TrialOutcome::Answers,
+        Ok(message) => TrialOutcome::Declines(message.rcode()),
+        Err(failure) => TrialOutcome::Fails(failure),
+    }
+}
+
+fn judge_known_host(response: Result<Message, String>) -> TrialOutcome {
+    let has_address = response.as_ref().is_ok_and(|message| {
+        message
+            .records()
+            .filter(|record| record.section == Section::Answer)
+            .filter_map(|record| address(&record))
+            .any(|address| !address.is_unspecified())
+    });
+    match judge(response) {
+        TrialOutcome::Answers if !has_address => TrialOutcome::DeniesAll,
+        outcome => outcome,
+    }
+}
+
+fn random_address(network: IpAddr, host_mask: IpAddr) -> IpAddr {
+    match (network, host_mask) {
+        (IpAddr::V4(network), IpAddr::V4(mask)) => {
+            (network | (mask & Ipv4Addr::from_bits(rand::random()))).into()
+        }
+        (IpAddr::V6(network), IpAddr::V6(mask)) => {
+            (network | (mask & Ipv6Addr::from_bits(rand::random()))).into()
+        }
+        _ => network,
+    }
+}
