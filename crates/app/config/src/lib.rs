@@ -68,6 +68,7 @@ mod proxy;
 mod reachability;
 mod sources;
 mod toml;
+mod upstream_choices;
 mod validate;
 
 pub use catalog::{directive_forms, directive_names};

@@ -77,7 +77,11 @@ fn lint_directive(directive: &mut RawDirective, sink: &mut Diagnostics) {
 fn lint_list(words: &mut Vec<Token>, kind: ArgumentListKind, warns: bool, sink: &mut Diagnostics) {
     // An environment variable may expand to a list, which is a single token in TOML.
     let has_blanks = !matches!(kind, ArgumentListKind::Files | ArgumentListKind::Words);
-    let is_separator = move |c: char| c == ',' || has_blanks && c.is_whitespace();
+    let is_separator = move |c: char| match c {
+        ',' => true,
+        ';' => matches!(kind, ArgumentListKind::Upstreams),
+        _ => has_blanks && c.is_whitespace(),
+    };
     if words.iter().any(|word| word.text.contains(is_separator)) {
         *words = std::mem::take(words)
             .into_iter()
@@ -137,8 +141,13 @@ fn split_token(
         return vec![word];
     }
     if warns && !word.literal {
+        let mark = if word.text.contains(',') {
+            "comma"
+        } else {
+            "semicolon"
+        };
         let message = format!(
-            "'{}': arguments are separated by spaces: remove the comma",
+            "'{}': arguments are separated by spaces: remove the {mark}",
             word.text
         );
         sink.warn(&word.position, message);
@@ -148,7 +157,7 @@ fn split_token(
         .iter()
         .any(|start| word.text.starts_with(start))
     {
-        let text = word.text.trim_end_matches(',').to_owned();
+        let text = word.text.trim_end_matches([',', ';']).to_owned();
         return vec![Token { text, ..word }];
     }
     // In a name pattern, separators inside braces are part of the placeholder.
