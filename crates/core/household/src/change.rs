@@ -7,6 +7,7 @@ mod lists;
 mod offline;
 mod records;
 mod rules;
+mod upstreams;
 
 use std::hash::BuildHasher as _;
 use std::time::{Duration, Instant};

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 
 use foldhash::{HashMap, HashSet};
 use portolan_clients::ClientName;
+use portolan_forward::UpstreamZone;
 use portolan_proto::Rtype;
 
 use crate::client::MAX_CLIENTS;
@@ -19,6 +20,7 @@ use crate::list::{GroupSelection, MAX_LISTS};
 use crate::pause::Pause;
 use crate::record::{CustomRrset, MAX_RECORDS, RecordOwners};
 use crate::rule::{MAX_REGEXES, MAX_RULES, MAX_TIMED_RULES, RuleTime};
+use crate::upstreams::MAX_UPSTREAM_ZONES;
 use crate::{Conflict, Household, SettingKind, Stored};
 
 /// The number of settings of one sort, and their limit.
@@ -40,7 +42,7 @@ impl Household {
     }
 
     /// Counts the settings that have a limit.
-    pub(crate) fn usage(&self) -> [Usage; 8] {
+    pub(crate) fn usage(&self) -> [Usage; 9] {
         let regexes = self
             .rules
             .iter()
@@ -50,6 +52,10 @@ impl Household {
             .iter()
             .filter(|rule| rule.time != RuleTime::Lasting);
         let records = self.records.iter().map(|records| records.values.len());
+        let zones = self
+            .upstream_zones
+            .iter()
+            .filter(|zone| **zone != UpstreamZone::Public);
         [
             (self.rules.len(), MAX_RULES, "rules"),
             (regexes.count(), MAX_REGEXES, "regular expressions"),
@@ -63,6 +69,11 @@ impl Household {
             (self.clients.len(), MAX_CLIENTS, "clients"),
             (self.groups.len(), MAX_GROUPS, "groups"),
             (records.sum(), MAX_RECORDS, "custom records"),
+            (
+                zones.count(),
+                MAX_UPSTREAM_ZONES,
+                "zones with their own upstreams",
+            ),
         ]
         .map(|(count, limit, plural)| Usage {
             count,

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use portolan_clients::{ClientIdentity, ClientName, ClientPattern};
+use portolan_forward::UpstreamZone;
 use portolan_memory::{GrowthBudget, NotEnoughMemory};
 use portolan_proto::{Name, Rtype};
 use portolan_state::{ActiveSetting, SettingsSnapshot};
@@ -35,6 +36,8 @@ pub struct Household {
     pub(crate) overrides: Vec<Stored<GroupOverride>>,
     pub(crate) exceptions: Vec<Stored<OfflineException>>,
     pub(crate) records: Vec<Stored<CustomRrset>>,
+    /// The zones that have chosen servers, which [`crate::upstreams::KnownUpstreams`] reads.
+    pub(crate) upstream_zones: BTreeSet<UpstreamZone>,
     /// The groups that were removed, each with the version of its removal.
     pub(crate) removed_groups: BTreeMap<ClientName, u64>,
     /// The groups that have no setting, and exist only because other settings use them.
@@ -92,6 +95,7 @@ impl Household {
             overrides: Vec::new(),
             exceptions: Vec::new(),
             records: Vec::new(),
+            upstream_zones: BTreeSet::new(),
             removed_groups,
             implied_groups: BTreeSet::new(),
             conflicts: Vec::new(),
@@ -133,6 +137,9 @@ impl Household {
                 }
                 Ok(Setting::Records(records)) => {
                     household.records.push(Stored::read(records, &stored));
+                }
+                Ok(Setting::Upstreams(choice)) => {
+                    household.upstream_zones.insert(choice.zone);
                 }
                 // It cannot conflict with another setting, and `host::often_off_hosts` reads it.
                 Ok(Setting::OftenOff(_)) => {}

@@ -1,4 +1,4 @@
-//! The settings of a household: rules, pauses, lists, clients, groups and custom records.
+//! The settings of a household: rules, pauses, lists, clients, groups, custom records and upstreams.
 //!
 //! This is the only crate that knows what a setting means and how it is stored. It does no I/O.
 //!
@@ -9,7 +9,7 @@
 //!
 //! | Module | Contents |
 //! |---|---|
-//! | `rule`, `pause`, `list`, `client`, `group`, `exception`, `record`, `host` | One type for each kind of setting, with its encoding and its limits |
+//! | `rule`, `pause`, `list`, `client`, `group`, `exception`, `record`, `host`, `upstreams` | One type for each kind of setting, with its encoding and its limits |
 //! | `audience`, `expression`, `location`, `schedule`, `service`, `time_zone` | The parts of those types |
 //! | `catalog` | The lists that can be added by name |
 //! | `setting` | The kinds of keys, and a setting of any kind |
@@ -51,6 +51,7 @@ mod setting;
 #[cfg(test)]
 mod testing;
 mod time_zone;
+pub mod upstreams;
 
 pub use self::audience::Audience;
 pub use self::conflict::Conflict;

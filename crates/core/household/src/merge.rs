@@ -268,6 +268,7 @@ fn subject(setting: &Setting) -> String {
         Setting::Group(group) => Audience::Group(group.name).to_string(),
         Setting::GroupOverride(state) => format!("the state of the group {}", state.group),
         Setting::OftenOff(host) => format!("the mark of the host {}", host.name),
+        Setting::Upstreams(choice) => format!("the upstreams for {}", choice.zone.phrase()),
         Setting::Records(records) => {
             let rtype = CustomRrset::type_word(records.rtype);
             format!("the {rtype} records of {}", dotted(&records.name))
@@ -280,6 +281,7 @@ fn content(setting: &Setting) -> String {
     let switch = |is_on| if is_on { "on" } else { "off" };
     let text = match setting {
         Setting::Comment { text, .. } => text.clone(),
+        Setting::Upstreams(choice) => choice.servers.to_string(),
         Setting::Rule(_)
         | Setting::Mark { .. }
         | Setting::Exception(_)

@@ -5,6 +5,7 @@ use std::fmt;
 use std::ops::Deref;
 use std::time::{Duration, Instant};
 
+use portolan_forward::UpstreamChoice;
 use portolan_state::{ActiveSetting, SettingEdits};
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
@@ -17,6 +18,7 @@ use crate::list::List;
 use crate::pause::Pause;
 use crate::record::CustomRrset;
 use crate::rule::{self, Rule, RuleAction};
+use crate::upstreams;
 
 /// One entry of the stored settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,6 +55,8 @@ pub enum Setting {
     Records(CustomRrset),
     /// A host whose absence is no fault.
     OftenOff(OftenOffHost),
+    /// The servers for public names, or for a zone.
+    Upstreams(UpstreamChoice),
 }
 
 /// The settings whose keys have the same start.
@@ -76,6 +80,7 @@ pub enum SettingKind {
     ExtraTime,
     Records,
     Host,
+    Upstreams,
 }
 
 /// A setting with the facts that the store keeps about it.
@@ -152,6 +157,7 @@ impl Setting {
             }
             SettingKind::Records => Self::Records(CustomRrset::parse(name, value)?),
             SettingKind::Host => Self::OftenOff(OftenOffHost::parse(name, value)?),
+            SettingKind::Upstreams => Self::Upstreams(upstreams::parse(name, value, skipped)?),
         })
     }
 
@@ -169,6 +175,7 @@ impl Setting {
             Self::GroupOverride(state) => SettingKind::GroupOverride.key(state.group),
             Self::Records(records) => records.key(),
             Self::OftenOff(host) => SettingKind::Host.key(&host.name),
+            Self::Upstreams(choice) => upstreams::key(&choice.zone),
         }
     }
 
@@ -186,12 +193,13 @@ impl Setting {
             Self::GroupOverride(state) => state.encode().to_owned(),
             Self::Records(records) => records.encode(),
             Self::OftenOff(_) => OftenOffHost::VALUE.to_owned(),
+            Self::Upstreams(choice) => upstreams::encode(choice),
         }
     }
 }
 
 impl SettingKind {
-    const ALL: [Self; 17] = [
+    const ALL: [Self; 18] = [
         Self::Rule,
         Self::ExactRule,
         Self::RegexRule,
@@ -209,6 +217,7 @@ impl SettingKind {
         Self::ExtraTime,
         Self::Records,
         Self::Host,
+        Self::Upstreams,
     ];
 
     /// Returns the kind of a key and the rest of it, or `None` if it is no setting of a household.
@@ -238,6 +247,7 @@ impl SettingKind {
             Self::ExtraTime => "extra-time/",
             Self::Records => "record/",
             Self::Host => "host/",
+            Self::Upstreams => "upstreams/",
         }
     }
 
@@ -261,6 +271,7 @@ impl SettingKind {
             Self::ExtraTime => "Extra time",
             Self::Records => "Custom records",
             Self::Host => "Hosts that are often off",
+            Self::Upstreams => "Upstreams",
         }
     }
 
@@ -350,7 +361,8 @@ pub fn stays_in_doubt(stored: &ActiveSetting<'_>) -> bool {
             | Setting::Client(_)
             | Setting::Group(_)
             | Setting::Records(_)
-            | Setting::OftenOff(_),
+            | Setting::OftenOff(_)
+            | Setting::Upstreams(_),
         ) => true,
     }
 }

@@ -16,9 +16,12 @@ impl BackupPart for BlocklistService {
         report: &mut RestoreReport,
     ) -> Result<Vec<Box<dyn RestoreStep>>, RequestError> {
         if !self.is_configured()
-            && backup
-                .setting_kinds()
-                .any(|kind| !matches!(kind, SettingKind::Records | SettingKind::Host))
+            && backup.setting_kinds().any(|kind| {
+                !matches!(
+                    kind,
+                    SettingKind::Records | SettingKind::Host | SettingKind::Upstreams
+                )
+            })
         {
             let note = "Lists, rules, clients and groups have no effect until you add blocklist to the Corefile.";
             report.notes.push(note.to_owned());
