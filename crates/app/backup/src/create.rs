@@ -18,6 +18,7 @@ use crate::custom_records::CustomRecordsPart;
 use crate::file::Backup;
 use crate::part::{BackupConverter, BackupPart, BackupPlugin};
 use crate::settings;
+use crate::upstreams::UpstreamsPart;
 
 /// Held during a backup or a restore, so that neither sees half of a restore.
 pub(crate) static TURN: Mutex<()> = Mutex::const_new(());
@@ -87,6 +88,7 @@ impl Backups {
             .filter_map(|plugin| plugin.backup_part(&config))
             .collect();
         parts.push(Box::new(CustomRecordsPart(config)));
+        parts.push(Box::new(UpstreamsPart(Arc::clone(&self.view.upstreams))));
         parts
     }
 }

@@ -15,6 +15,7 @@ mod part;
 mod report;
 mod restore;
 mod settings;
+mod upstreams;
 
 pub use self::create::Backups;
 pub use self::file::{

@@ -35,6 +35,7 @@ pub(crate) fn start(
         active_config: services.active_config.clone(),
         clients: services.clients.clone(),
         settings: services.settings.clone(),
+        upstreams: Arc::clone(&services.upstreams),
         clusters: services.cluster.active.clone(),
         proxies: services.sources.for_sources.proxies.clone(),
         redact: crate::load::redact,

@@ -11,6 +11,7 @@ mod problems;
 mod process_log;
 mod reload;
 mod state;
+mod upstreams;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -40,6 +41,7 @@ use self::config_input::ConfigInput;
 use self::digests::{ConfigDigests, ReloadCounters};
 use self::listeners::LoggedListeners;
 use self::process_log::{ProcessLog, log_panics};
+use self::upstreams::UpstreamFollower;
 use crate::admin::reload::{MAX_QUEUED_RELOADS, ReloadRequest};
 use crate::bindings::BindAddressWatcher;
 use crate::generation::{ConfigGeneration, ListenPlan};
@@ -85,6 +87,7 @@ struct Supervisor {
     generation: ConfigGeneration,
     /// Watches the host's addresses for the `bind` directives of the active configuration.
     bindings: BindAddressWatcher,
+    upstreams: UpstreamFollower,
     admin: AdminServer,
     admin_plan: AdminPlan,
     container_ports: ContainerPorts,
@@ -116,6 +119,8 @@ enum Event {
     ContainerPortsChanged,
     /// An interface that `bind` names has gained an address. Holds the active configuration.
     NewBindAddress(Arc<ValidatedConfig>),
+    /// The settings have changed, and with them perhaps the upstreams.
+    SettingsChanged,
     InspectionDue,
     /// The task that writes the record table has ended.
     TableFailed,
@@ -257,6 +262,7 @@ impl Supervisor {
             pending_command_socket: dns_ports(&loaded.config).first().copied(),
             shutdown_timeout: loaded.config.shutdown_timeout,
             reload_requests,
+            upstreams: UpstreamFollower::new(&services),
             services,
             generation: ConfigGeneration::empty(),
             bindings: BindAddressWatcher::new(),
@@ -272,7 +278,7 @@ impl Supervisor {
 
         log_warnings(&loaded);
         supervisor.input.note_origin();
-        supervisor.put_settings_on_standby();
+        supervisor.put_settings_on_standby(&loaded.config);
         let banner_lines = supervisor.apply(&loaded, START_LOAD_TIMEOUT).await?;
         supervisor.write_pid_file();
         supervisor
@@ -309,7 +315,9 @@ impl Supervisor {
         if privilege_drop.is_some() {
             self.update_state(config).await;
         }
+        Box::pin(self.follow_upstreams()).await;
 
+        let services = &self.services;
         services.access.accounts.look_for_password().await;
 
         let now = Instant::now();
@@ -361,16 +369,22 @@ impl Supervisor {
         }
     }
 
-    /// Builds `config` and starts serving it, without updating the state that tracks the
+    /// Builds `config` with the upstreams in the settings and starts serving it, without updating the state that tracks the
     /// configuration file.
     async fn install(
         &mut self,
         config: &ValidatedConfig,
         load_timeout: Duration,
     ) -> anyhow::Result<Vec<String>> {
+        let upstreams = self.plan_upstreams(config).await;
+        let with_upstreams = upstreams.apply_to(config);
         let mut next = self
             .generation
-            .prepare(config, &mut self.services, load_timeout)
+            .prepare(
+                with_upstreams.as_ref().unwrap_or(config),
+                &mut self.services,
+                load_timeout,
+            )
             .await?;
         let ListenPlan {
             routings,
@@ -407,6 +421,7 @@ impl Supervisor {
                 self.readiness.set_monitor(monitor);
             });
         self.follow_active_config(config);
+        self.note_upstreams(config, upstreams).await;
 
         Ok(zones
             .iter()
@@ -516,6 +531,7 @@ impl Supervisor {
                     config = self.bindings.wait_for_new_address(&self.services.server) => {
                         Event::NewBindAddress(config)
                     }
+                    () = self.upstreams.wait_for_change(&self.services) => Event::SettingsChanged,
                     () = &mut inspection_timer => Event::InspectionDue,
                     () = self.services.sources.builder.ended() => Event::TableFailed,
                     () = self.generation.wait_for_member_failure() => Event::MemberFailed,
@@ -541,6 +557,9 @@ impl Supervisor {
                 Event::ContainerPortsChanged => self.apply_container_ports(),
                 Event::NewBindAddress(config) => {
                     next_signal = Box::pin(signals.until_stop(self.rebind(&config))).await;
+                }
+                Event::SettingsChanged => {
+                    next_signal = Box::pin(signals.until_stop(self.follow_upstreams())).await;
                 }
                 Event::InspectionDue => {
                     let mut interval = inspect::MIN_INTERVAL;

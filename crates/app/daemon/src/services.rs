@@ -11,7 +11,9 @@ use portolan_clients::ClientDirectory;
 use portolan_cluster::{ActiveClusters, ClusterMetrics};
 use portolan_console::{ActiveCaches, ConsoleAccess};
 use portolan_forward as forward;
+use portolan_household::SettingKind;
 use portolan_inspection::ActiveConfig;
+use portolan_inspection::upstreams::ChosenUpstreams;
 use portolan_members::MemberReports;
 use portolan_runtime::Tasks;
 use portolan_runtime::readiness::Readiness;
@@ -30,6 +32,7 @@ use self::block_metrics::BlockMetrics;
 pub(crate) use self::block_metrics::EnabledDirective;
 use crate::clock_watch::{ClockWatch, earliest_time};
 use crate::plugin::{PluginFactory, PluginServices, RunningPlugins};
+use crate::privileges::container;
 use crate::source::{RecordSourceServices, TableLayerIdAllocator};
 
 /// The process-wide services that outlive reloads and are shared by successive configurations.
@@ -58,6 +61,8 @@ pub(crate) struct SharedServices {
     pub(crate) state_subdirectories: Vec<&'static str>,
     /// The settings that change at run time. A configuration that uses them opens them.
     pub(crate) settings: SharedSettings,
+    /// The upstreams in those settings.
+    pub(crate) upstreams: Arc<ChosenUpstreams>,
     /// The caches of the active configuration.
     pub(crate) caches: ActiveCaches,
     /// The active configuration, as the console sees it.
@@ -162,6 +167,8 @@ impl SharedServices {
         };
 
         let sources = RecordSourceServices::new(&for_plugins, descriptors)?;
+        let neighbors = sources.network.neighbors();
+        let upstreams = ChosenUpstreams::new(settings.clone(), neighbors, container::is_bridged());
         Ok(Self {
             plugins: RunningPlugins::new(plugins, &for_plugins)?,
             for_plugins,
@@ -185,6 +192,7 @@ impl SharedServices {
             cluster: ClusterServices::register(member_requests, registry)?,
             access: ConsoleAccess::new(settings.clone()),
             settings,
+            upstreams: Arc::new(upstreams),
             state_directory,
             caches,
             active_config: ActiveConfig::default(),
@@ -244,7 +252,10 @@ fn start_settings(
 ) -> SharedSettings {
     let secrets = plugins.iter().flat_map(|plugin| plugin.secret_settings);
     let policy = SettingsPolicy {
-        secret_prefixes: secrets.copied().chain([PRIVATE_PREFIX]).collect(),
+        secret_prefixes: secrets
+            .copied()
+            .chain([PRIVATE_PREFIX, SettingKind::Upstreams.prefix()])
+            .collect(),
         review: Some(portolan_household::merge::review),
         stays_in_doubt: Some(portolan_household::stays_in_doubt),
     };

@@ -11,7 +11,7 @@
 //! | `records` | The list of records, their owners, and why some are not served |
 //! | `sources` | The state of Kubernetes clusters and zones |
 //! | `clients` | The clients and devices |
-//! | `view`, `active` | The handles of the server, and its active configuration |
+//! | `view`, `upstreams`, `active` | The handles of the server, the upstreams in its settings, and its active configuration |
 //! | `items`, `list` | The values that several jobs return, and pages of them |
 //! | `text`, `scan` | Helpers for sentences, and for work that reads all records |
 
@@ -29,6 +29,7 @@ pub mod services;
 pub mod sources;
 pub mod status;
 pub mod text;
+pub mod upstreams;
 mod view;
 
 pub use self::active::block::ActiveServerBlock;

@@ -13,6 +13,7 @@ use portolan_table::TableRecordListing;
 use portolan_table::writer::TableBuilderHandle;
 
 use crate::active::ActiveConfig;
+use crate::upstreams::ChosenUpstreams;
 
 /// The parts of the running server that every kind of inspection reads.
 pub struct ServerView {
@@ -26,6 +27,8 @@ pub struct ServerView {
     pub clients: ClientDirectory,
     /// The settings that the members of a cluster share.
     pub settings: SharedSettings,
+    /// The upstreams in those settings.
+    pub upstreams: Arc<ChosenUpstreams>,
     /// The running clusters.
     pub clusters: ActiveClusters,
     /// The containers of this host that run reverse proxies.

@@ -51,6 +51,14 @@ impl NamePattern {
         })
     }
 
+    /// Returns the whole labels after the last placeholder, such as `home.arpa`.
+    pub fn fixed_domain(&self) -> Option<&str> {
+        match self.0.last()? {
+            NamePatternSegment::Text(text) => Some(text.split_once('.')?.1),
+            NamePatternSegment::Value(_) => None,
+        }
+    }
+
     /// Returns whether the pattern contains the given placeholder.
     pub fn has(&self, wanted: &NamePatternPlaceholder) -> bool {
         self.placeholders().any(|placeholder| placeholder == wanted)

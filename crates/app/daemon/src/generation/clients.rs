@@ -95,8 +95,7 @@ impl ClientDirectoryPlan {
             },
             node_name: self.node_name,
             queries: services.forwarding.queries.clone(),
-            is_in_bridged_container: container::has_marker_file()
-                && portolan_host_network::is_default_route_veth(),
+            is_in_bridged_container: container::is_bridged(),
         };
         let maintain = directory.start(&self.settings.unwrap_or_default(), sources);
         tasks.spawn(maintain);

@@ -35,6 +35,9 @@ struct CacheIdentity {
     forwards: Vec<forward::ForwardConfig>,
 }
 
+/// The length of a changed part of the `forward` directives above which no cached answer is kept.
+const MAX_COMPARED_FORWARDS: usize = 100;
+
 impl CacheIdentity {
     fn new(block: &ServerBlock, zones: Arc<[Name]>, directive: &forward::CacheConfig) -> Self {
         Self {
@@ -48,6 +51,43 @@ impl CacheIdentity {
                 .collect(),
         }
     }
+
+    /// Returns the `forward` directives that only one of two keys has, if they are few and all else is equal.
+    fn changed_forwards<'k>(&'k self, other: &'k Self) -> Option<Vec<&'k forward::ForwardConfig>> {
+        if self.directive != other.directive {
+            return None;
+        }
+        let (own, others) = without_common_ends(&self.forwards, &other.forwards);
+        if own.len().max(others.len()) > MAX_COMPARED_FORWARDS {
+            return None;
+        }
+
+        let (own_kept, mut changed): (Vec<_>, Vec<_>) =
+            own.iter().partition(|forward| others.contains(forward));
+        let (others_kept, others_changed): (Vec<_>, Vec<_>) =
+            others.iter().partition(|forward| own.contains(forward));
+        changed.extend(others_changed);
+        // In another order, the same directives could take other names.
+        (own_kept == others_kept).then_some(changed)
+    }
+}
+
+/// Returns what remains of two lists without the items that both start or end with.
+fn without_common_ends<'l, T: PartialEq>(
+    mut one: &'l [T],
+    mut other: &'l [T],
+) -> (&'l [T], &'l [T]) {
+    while let ([first, rest @ ..], [other_first, other_rest @ ..]) = (one, other)
+        && first == other_first
+    {
+        (one, other) = (rest, other_rest);
+    }
+    while let ([rest @ .., last], [other_rest @ .., other_last]) = (one, other)
+        && last == other_last
+    {
+        (one, other) = (rest, other_rest);
+    }
+    (one, other)
 }
 
 impl RetainedCaches {
@@ -66,6 +106,20 @@ impl RetainedCaches {
             .iter()
             .find(|kept| kept.key == *key)?;
         Some(&kept.cache)
+    }
+
+    /// Fills the new `cache` for `key` with the answers that a change of `forward` directives has not outdated.
+    fn pass_on(&self, key: &CacheIdentity, cache: &forward::ResponseCache) {
+        // Of several blocks with the same zones and view, it is not known which one this succeeds.
+        let same_zones = self.0.get(&key.zones).into_iter().flatten();
+        let candidates: Vec<_> = same_zones
+            .filter(|kept| kept.key.view == key.view)
+            .collect();
+        if let [kept] = candidates[..]
+            && let Some(changed) = key.changed_forwards(&kept.key)
+        {
+            cache.inherit(&kept.cache, &changed);
+        }
     }
 
     fn insert(&mut self, key: CacheIdentity, cache: Arc<forward::ResponseCache>) {
@@ -106,12 +160,15 @@ pub(super) async fn build_resolver(
         return Ok(None);
     }
     let zones: Arc<[Name]> = block.zones().cloned().collect();
-    let context = services
+    let mut context = services
         .forwarding
         .context_for_clients(tasks)
         .with_shutdown(services.tasks.token().clone())
         .with_neighbors(services.sources.network.neighbors())
         .with_own_domains(Arc::clone(services.table.top_level_domains()));
+    if block.forward_with_settings().is_some() {
+        context = context.with_loop_watch(Arc::clone(&services.upstreams.loop_watch));
+    }
 
     let queries = &services.forwarding.queries;
     let prepared = prepare_stanzas(block, &zones, &context, queries).await?;
@@ -151,7 +208,7 @@ async fn prepare_stanzas(
 }
 
 /// Returns the cache from before the reload if its configuration is unchanged and `flush_on_reload`
-/// is off, otherwise a new cache.
+/// is off, otherwise a new cache, which may start with some of its answers.
 fn reuse_or_create_cache(
     key: &CacheIdentity,
     block: &ServerBlock,
@@ -170,5 +227,9 @@ fn reuse_or_create_cache(
         zones: zones.join(","),
         view: key.view.clone(),
     };
-    forward::ResponseCache::new(key.directive.clone(), &labels, context)
+    let cache = forward::ResponseCache::new(key.directive.clone(), &labels, context);
+    if !key.directive.flush_on_reload {
+        before.pass_on(key, &cache);
+    }
+    cache
 }

@@ -14,6 +14,11 @@ pub(crate) fn is_main_process() -> bool {
     is_main(Pid::this().as_raw(), getppid().as_raw(), has_marker_file())
 }
 
+/// Returns whether this process runs in a container with a network of its own.
+pub(crate) fn is_bridged() -> bool {
+    has_marker_file() && portolan_host_network::is_default_route_veth()
+}
+
 /// Returns whether Docker or Podman has marked this file system as that of a container.
 pub fn has_marker_file() -> bool {
     MARKER_FILES.iter().any(|mark| Path::new(mark).exists())

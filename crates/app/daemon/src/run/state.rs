@@ -10,9 +10,9 @@ use super::{Supervisor, problems};
 use crate::crashes;
 
 impl Supervisor {
-    /// Makes the built-in configuration do without stored settings until someone makes the first.
-    pub(super) fn put_settings_on_standby(&self) {
-        if self.input.is_built_in {
+    /// Makes the server do without stored settings until someone makes the first, if `config` allows that.
+    pub(super) fn put_settings_on_standby(&self, config: &ValidatedConfig) {
+        if self.waits_for_first_setting(config) {
             self.services.settings.put_on_standby();
             // The first setting may be a timed one, which needs the clock to be watched.
             let mut opened = self.services.settings.opened();
@@ -23,6 +23,12 @@ impl Supervisor {
                 }
             });
         }
+    }
+
+    /// Returns whether `config` is the built-in one, or would use the state directory only for its upstreams.
+    fn waits_for_first_setting(&self, config: &ValidatedConfig) -> bool {
+        self.input.is_built_in
+            || (config.takes_upstream_settings() && !stores_more_than_upstreams(config))
     }
 
     /// Raises a problem if the last runs have crashed. Only a server that stores anything can tell.
@@ -62,8 +68,7 @@ impl Supervisor {
     pub(super) async fn update_state(&self, config: &ValidatedConfig) {
         let services = &self.services;
         let settings = &self.services.settings;
-        // The built-in configuration stores nothing until someone makes the first setting.
-        if self.input.is_built_in && settings.is_on_standby() {
+        if self.waits_for_first_setting(config) && settings.is_on_standby() {
             return;
         }
 
@@ -97,18 +102,31 @@ impl Supervisor {
 
 /// Returns whether the configuration keeps anything in the state directory, if there is one.
 pub(super) fn uses_directory(config: &ValidatedConfig) -> bool {
+    config.takes_upstream_settings() || stores_more_than_upstreams(config)
+}
+
+fn stores_more_than_upstreams(config: &ValidatedConfig) -> bool {
     let has_transfers = config
         .blocks
         .iter()
         .any(|block| !block.transfer.is_empty() || !block.secondary.is_empty());
-    has_transfers || needs_directory(config)
+    has_transfers || has_plugin_with_files(config) || needs_household(config)
 }
 
 fn needs_directory(config: &ValidatedConfig) -> bool {
-    needs_settings(config) || config.any_plugin(|effects| effects.uses_state_directory)
+    needs_settings(config) || has_plugin_with_files(config)
+}
+
+fn has_plugin_with_files(config: &ValidatedConfig) -> bool {
+    config.any_plugin(|effects| effects.uses_state_directory)
 }
 
 fn needs_settings(config: &ValidatedConfig) -> bool {
+    config.takes_upstream_settings() || needs_household(config)
+}
+
+/// Returns whether a directive other than `forward` uses the settings.
+fn needs_household(config: &ValidatedConfig) -> bool {
     config.any_plugin(|effects| effects.uses_shared_settings)
         || config
             .blocks

@@ -71,6 +71,8 @@ pub struct ActiveServerBlock {
     signed: Option<(Vec<Name>, TsigRequirement<Rtype>)>,
     /// A configured address of the host, if the block has one.
     pub(super) address: Option<String>,
+    /// The domain in which the host has its generated name, if it has one.
+    pub host_domain: Option<Name>,
 }
 
 /// A DNS label in wire form that no real name is expected to contain, used to build sample query
@@ -156,6 +158,7 @@ impl ActiveServerBlock {
                 })
                 .collect(),
             address: address.map(ToString::to_string),
+            host_domain: host_domain(block),
             signed: block.tsig.as_ref().map(|tsig| {
                 let types = if tsig.require_opcode.applies_to(&Opcode::QUERY) {
                     TsigRequirement::All
@@ -307,6 +310,11 @@ impl ActiveServerBlock {
             .find(|(name, _)| *name == directive)
             .map(|(_, written)| written.clone())
     }
+}
+
+fn host_domain(block: &ServerBlock) -> Option<Name> {
+    let pattern = block.docker_cluster()?.docker.host_name.as_ref()?;
+    Name::from_host(pattern.fixed_domain()?).ok()
 }
 
 /// Returns the directive, apex and location of each zone that a block names.

@@ -270,8 +270,11 @@ impl QueryFacts {
                 .with_remedy(remedy);
         }
         if self.forwarding.is_special {
-            let (title, text) = special::reason(name);
-            return QueryDiagnosis::new(AnswerCause::Special, title, format!("{text} {effect}"));
+            let (title, text) = special::reason(name, &self.forwarding);
+            return QueryDiagnosis {
+                remedy: special::router_remedy(name, &self.forwarding),
+                ..QueryDiagnosis::new(AnswerCause::Special, title, format!("{text} {effect}"))
+            };
         }
         if let Some(cached) = self.forwarding.cached {
             return self.diagnose_cached(cached.remaining, cached.is_failure);
@@ -346,6 +349,10 @@ impl QueryFacts {
         }
         let upstreams = &self.forwarding.upstreams;
         if let Some((text, remedy)) = upstreams::outage(upstreams) {
+            let remedy = match &self.forwarding.change_advice {
+                Some(advice) => format!("{remedy} {advice}"),
+                None => remedy,
+            };
             return QueryDiagnosis::new(AnswerCause::NoUpstream, self.failure_title(), text)
                 .with_remedy(remedy);
         }

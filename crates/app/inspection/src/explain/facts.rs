@@ -159,6 +159,12 @@ pub(crate) struct ForwardingFacts {
     pub(crate) allow_private_line: Option<String>,
     /// Whether the name is a special-use name, which is not forwarded.
     pub(crate) is_special: bool,
+    /// Whether the configuration asks for the upstreams in the settings.
+    pub(crate) takes_settings: bool,
+    /// The address of the router, or a placeholder for it, if none has been chosen and one could be.
+    pub(crate) offered_router: Option<String>,
+    /// The sentence that says how the name gets other upstreams, unless that takes an edit of the Corefile.
+    pub(crate) change_advice: Option<String>,
     /// The cache entry that answers, if any.
     pub(crate) cached: Option<CacheEntryFacts>,
     /// The upstreams that `forward` would query, in order.

@@ -1,5 +1,7 @@
 //! Explains why special-use names are not forwarded.
 
+use crate::explain::facts::ForwardingFacts;
+
 /// The special-use zones, each with whether a local network may serve it and the RFC that reserves
 /// it.
 const ZONES: [(&str, bool, &str); 10] = [
@@ -16,21 +18,21 @@ const ZONES: [(&str, bool, &str); 10] = [
 ];
 
 /// Returns a title and a text that explain why `name` is not forwarded.
-pub(crate) fn reason(name: &str) -> (String, String) {
-    let is_within = |zone: &str| {
-        let above = name.strip_suffix(zone);
-        above.is_some_and(|above| above.is_empty() || above.ends_with('.'))
-    };
+pub(super) fn reason(name: &str, forwarding: &ForwardingFacts) -> (String, String) {
     let unknown = format!("No container or record has the name {name}.");
-    let Some(&(_, is_local, source)) = ZONES.iter().find(|(zone, ..)| is_within(zone)) else {
-        return (
-            unknown,
+    let Some((_, is_local, source)) = reserved_zone(name) else {
+        let step = if forwarding.takes_settings {
+            "run portolan upstreams set ADDRESS --zone DOMAIN"
+        } else {
+            "add \"forward DOMAIN ADDRESS\" above \"forward .\""
+        };
+        let text = format!(
             "It is not forwarded, because it is in local_zones or private_zones of forward. By \
              default, those are domains such as lan and internal, top-level domains that only local \
              names have, and the names without a dot. If a server at a public address has the \
-             domain, add \"forward DOMAIN ADDRESS\" above \"forward .\"."
-                .to_owned(),
+             domain, {step}."
         );
+        return (unknown, text);
     };
     if is_local {
         return (
@@ -42,4 +44,25 @@ pub(crate) fn reason(name: &str) -> (String, String) {
         format!("{name} is a special-use name."),
         format!("This server answers it without forwarding ({source})."),
     )
+}
+
+/// Offers the router for the kinds of names that routers give to their DHCP clients.
+pub(super) fn router_remedy(name: &str, forwarding: &ForwardingFacts) -> Option<String> {
+    let address = forwarding.offered_router.as_ref()?;
+    let may_be_device = match reserved_zone(name) {
+        Some((zone, ..)) => matches!(zone, "in-addr.arpa" | "ip6.arpa"),
+        None => true,
+    };
+    may_be_device.then(|| {
+        format!(
+            "If your router knows the names of its devices, run portolan upstreams router {address}"
+        )
+    })
+}
+
+fn reserved_zone(name: &str) -> Option<(&'static str, bool, &'static str)> {
+    ZONES.into_iter().find(|(zone, ..)| {
+        let above = name.strip_suffix(zone);
+        above.is_some_and(|above| above.is_empty() || above.ends_with('.'))
+    })
 }

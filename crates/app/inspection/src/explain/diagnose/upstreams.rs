@@ -27,7 +27,7 @@ pub(super) fn outage(upstreams: &[UpstreamFacts]) -> Option<(String, String)> {
         "upstream"
     };
     let remedy = if code == Rcode::REFUSED {
-        "Use another upstream, in the variable UPSTREAMS or in the forward directive.".to_owned()
+        format!("Let the {noun} admit this host, or use another upstream.")
     } else {
         format!("Check that this host can reach the {noun}.")
     };

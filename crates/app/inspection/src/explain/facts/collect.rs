@@ -268,6 +268,16 @@ impl QueryFactCollector<'_> {
             forward_failure: preview.and_then(|_| trace.error.clone()),
             alias_target: None,
             is_special: trace.is_special,
+            takes_settings: self.view.upstreams.are_asked_for(),
+            offered_router: self.offered_router(),
+            change_advice: self.block.and_then(|block| {
+                block
+                    .resolver
+                    .as_ref()?
+                    .stanzas()
+                    .get(stanza)?
+                    .change_advice()
+            }),
             cached: trace.cached.as_ref().map(|entry| CacheEntryFacts {
                 remaining: entry.remaining,
                 is_failure: entry.is_failure,
@@ -284,6 +294,17 @@ impl QueryFactCollector<'_> {
                 .block
                 .and_then(|block| block.forward_location(stanza, &trace.effective_name)),
         }
+    }
+
+    fn offered_router(&self) -> Option<String> {
+        let upstreams = &self.view.upstreams;
+        if !self.trace.is_special || !upstreams.lack_router() {
+            return None;
+        }
+        Some(match upstreams.gateway() {
+            Some(gateway) => gateway.to_string(),
+            None => "ADDRESS".to_owned(),
+        })
     }
 
     /// Returns the line that would admit a refused client to the `forward` directive number `stanza`.
