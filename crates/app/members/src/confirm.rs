@@ -21,6 +21,8 @@ pub enum ChangedSetting {
     List(String),
     /// Custom records.
     Records,
+    /// The servers for public names or for zones.
+    Upstreams,
     /// Any settings, as in a restore.
     All,
     /// A new token.
@@ -166,6 +168,8 @@ impl MemberReporter {
             lacks_change = timeout_at(deadline, arrival).await.is_err();
         }
         (self.apply_credentials)();
+        let upstreams = self.view.upstreams.catch_up();
+        lacks_change |= timeout_at(deadline, upstreams).await.is_err();
         for plugin in &self.plugins {
             // The report says what is still missing.
             drop(timeout_at(deadline, plugin.apply_settings(request.awaits_lists)).await);
@@ -192,6 +196,7 @@ impl ChangedSetting {
         let kinds = [
             blocks.then_some(Self::Blocking),
             own.has_custom_records.then_some(Self::Records),
+            own.upstreams.has_settings.then_some(Self::Upstreams),
             Some(Self::Other),
         ];
         kinds.into_iter().flatten().collect()
@@ -229,6 +234,14 @@ fn obstacle(
         (ChangedSetting::Blocking | ChangedSetting::List(_), None) => lacks_directive("blocklist"),
         (ChangedSetting::Records, _) if !facts.serves_custom_records => {
             lacks_directive("custom-records")
+        }
+        (ChangedSetting::Upstreams, _) if !facts.upstreams.takes_settings => {
+            facts.is_resolver.then(|| {
+                format!(
+                    "The upstreams have no effect on {name}, which runs an earlier release, or whose \
+                     forward directive lacks the line settings."
+                )
+            })
         }
         _ if lacks_change => Some(format!("The change has not arrived on {name} yet.")),
         (ChangedSetting::Blocking, Some(blocking)) if blocking.is_restricted_by_doubt => {

@@ -1,5 +1,7 @@
 //! Finds the differences between two members that make their clients get different answers.
 
+mod upstreams;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -40,11 +42,19 @@ pub(crate) fn between(own: ComparedMember<'_>, other: ComparedMember<'_>) -> Vec
     if own.facts.is_resolver && other.facts.is_resolver {
         for (has, lacks) in [(own, other), (other, own)] {
             found.extend(
-                [blocking, records, zones, lists, listeners]
-                    .iter()
-                    .filter_map(|compare| compare(has, lacks)),
+                [
+                    blocking,
+                    records,
+                    zones,
+                    lists,
+                    listeners,
+                    upstreams::ignored_settings,
+                ]
+                .iter()
+                .filter_map(|compare| compare(has, lacks)),
             );
         }
+        found.extend(upstreams::other_public_servers(own, other));
     }
     found
 }
@@ -63,6 +73,8 @@ pub(crate) fn report(reporter: &ProblemReporter, found: Vec<Problem>) {
         LACKS_ZONE,
         ADDRESS_COPIED,
         LIST_DIFFERS,
+        upstreams::IGNORES_SETTINGS,
+        upstreams::SERVERS_DIFFER,
     ] {
         reporter.replace(
             kind,
@@ -131,6 +143,10 @@ fn records(has: ComparedMember<'_>, lacks: ComparedMember<'_>) -> Option<Problem
 }
 
 fn zones(has: ComparedMember<'_>, lacks: ComparedMember<'_>) -> Option<Problem> {
+    // The zones may come from the settings, and then no directive is there to be copied.
+    if upstreams::ignores_settings_of(has, lacks) {
+        return None;
+    }
     let routes = lacks.facts.zones.as_ref()?;
     let reported = has.facts.zones.as_ref()?;
     let missing: Vec<_> =

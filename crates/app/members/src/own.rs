@@ -5,6 +5,7 @@ use std::net::{SocketAddr, UdpSocket};
 use std::sync::atomic::Ordering;
 
 use portolan_cluster::{MEMBER_ABSENT, MEMBER_MISSING, MEMBER_OFF, MemberState};
+use portolan_forward::{ChoiceOverride, Resolver, UpstreamZone};
 use portolan_household::SettingKind;
 use portolan_inspection::ActiveConfigSnapshot;
 use portolan_inspection::status::problems;
@@ -12,7 +13,9 @@ use portolan_inspection::status::problems::DetailedProblem;
 use portolan_runtime::clock::{now, time_of_day};
 
 use crate::reachability::DNS_UNREACHABLE;
-use crate::report::{BlockingReport, DNS_PORT, MemberFacts, MemberReport, ZoneReport};
+use crate::report::{
+    BlockingReport, DNS_PORT, MemberFacts, MemberReport, UpstreamsReport, ZoneReport,
+};
 use crate::reporter::MemberReporter;
 
 const MAX_LISTS: usize = 64;
@@ -20,6 +23,8 @@ const MAX_LISTS: usize = 64;
 const MAX_ZONES: usize = 32;
 
 const MAX_UPSTREAMS: usize = 4;
+
+const MAX_PUBLIC_UPSTREAMS: usize = 16;
 
 const MAX_LISTENERS: usize = 16;
 
@@ -91,6 +96,7 @@ impl MemberReporter {
                 .below(SettingKind::Records.prefix(), now())
                 .next()
                 .is_some(),
+            upstreams: self.upstreams_report(&config),
             zones: zones(&config),
             address,
             is_address_local: address.is_some_and(|address| UdpSocket::bind((address, 0)).is_ok()),
@@ -99,6 +105,22 @@ impl MemberReporter {
                 .filter(|listener| listener.port == DNS_PORT)
                 .map(|listener| listener.ip)
                 .take(MAX_LISTENERS)
+                .collect(),
+        }
+    }
+
+    fn upstreams_report(&self, config: &ActiveConfigSnapshot) -> UpstreamsReport {
+        let chosen = &self.view.upstreams;
+        let cause = chosen.override_of(&UpstreamZone::Public);
+        UpstreamsReport {
+            takes_settings: chosen.are_asked_for(),
+            has_settings: !chosen.applied().choices.is_empty(),
+            uses_variable: cause == Some(ChoiceOverride::Variable),
+            public: config
+                .resolvers()
+                .flat_map(Resolver::public_upstreams)
+                .take(MAX_PUBLIC_UPSTREAMS)
+                .map(|upstream| (self.view.redact)(&upstream.to_string()))
                 .collect(),
         }
     }

@@ -53,6 +53,7 @@ pub(crate) struct MemberFacts {
     pub(crate) serves_custom_records: bool,
     /// Whether there are any custom records in its settings.
     pub(crate) has_custom_records: bool,
+    pub(crate) upstreams: UpstreamsReport,
     /// Its zones, or `None` if they are too many to compare.
     pub(crate) zones: Option<Vec<ZoneReport>>,
     /// Its address in the cluster.
@@ -89,6 +90,20 @@ pub struct ListReport {
     pub rules: Option<usize>,
     /// Whether the last attempt to load it has failed.
     pub has_failed: bool,
+}
+
+/// A member's servers for public names, and its use of the upstreams in the settings.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct UpstreamsReport {
+    /// Whether its configuration asks for the upstreams in the settings.
+    pub(crate) takes_settings: bool,
+    /// Whether the settings have any.
+    pub(crate) has_settings: bool,
+    /// Whether the variable `UPSTREAMS` wins there.
+    pub(crate) uses_variable: bool,
+    /// The servers for public names as they are configured, without backups.
+    pub(crate) public: BTreeSet<String>,
 }
 
 /// A zone that a member forwards or serves.
