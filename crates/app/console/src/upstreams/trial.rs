@@ -1,0 +1,331 @@
+//! Tests the servers of a change on every host, and decides whether the change may be made.
+
+use std::collections::BTreeSet;
+
+use futures_util::future::join_all;
+use portolan_config::ValidatedConfig;
+use portolan_forward::{
+    ForwardConfig, ServerVerdict, StanzaBuildError, TrialOutcome, UpstreamChoice, UpstreamTrial,
+    UpstreamZone, stanza_for_choice,
+};
+use portolan_inspection::text::join_abridged;
+use portolan_inspection::upstreams::{ChosenUpstreams, override_reason};
+use portolan_proto::Name;
+use serde::{Deserialize, Serialize};
+
+use super::members;
+use crate::Console;
+
+/// Servers that a change would give names to.
+#[derive(Clone, Debug)]
+pub(super) enum Candidate {
+    Chosen(UpstreamChoice),
+    /// The servers that each host's own Corefile has for public names.
+    Corefile,
+}
+
+/// A candidate, with the names that reveal a loop if they come back.
+#[derive(Clone, Debug)]
+pub(super) struct MarkedCandidate {
+    pub(super) candidate: Candidate,
+    pub(super) markers: Vec<Name>,
+}
+
+/// What one host has found. Members send it to each other.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct HostFindings {
+    /// Whether the host would get no answers.
+    pub(super) is_cut_off: bool,
+    /// A clause for each server that does not work.
+    pub(super) failures: BTreeSet<String>,
+    /// The names that have come back to the host, as in "names in lan".
+    pub(super) looping: BTreeSet<String>,
+    /// The clauses that say why the change, or a part of it, has no effect on the host.
+    pub(super) overrides: BTreeSet<String>,
+}
+
+/// The result of the tests on all hosts.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct TrialReport {
+    /// The cause for which the change is refused unless it is forced.
+    pub(super) objection: Option<String>,
+    /// Sentences for the confirmation.
+    pub(super) notes: Vec<String>,
+}
+
+/// The number of servers, zones or reasons that one sentence lists.
+const MAX_LISTED: usize = 4;
+
+/// Tests `candidates` here, and on the other members unless that cannot change the outcome.
+pub(super) async fn run(
+    console: &Console,
+    candidates: &[Candidate],
+    is_forced: bool,
+) -> TrialReport {
+    if candidates.is_empty() {
+        return TrialReport::default();
+    }
+    let marked = mark(candidates.iter().cloned());
+    let requests = &console.members.requests;
+    let watchers = members::ask_to_watch(requests, &marked).await;
+    let own = test_here(&console.view.upstreams, &marked).await;
+
+    let is_refused = !is_forced && (own.is_cut_off || !own.looping.is_empty());
+    let others = if is_refused {
+        Vec::new()
+    } else {
+        members::ask_to_test(requests, &watchers, &marked).await
+    };
+    judge(&own, &others)
+}
+
+/// Gives each candidate new markers.
+pub(super) fn mark(candidates: impl Iterator<Item = Candidate>) -> Vec<MarkedCandidate> {
+    candidates
+        .map(|candidate| MarkedCandidate {
+            markers: UpstreamTrial::unknown_names(candidate.zone()),
+            candidate,
+        })
+        .collect()
+}
+
+/// Asks the candidates from this host.
+pub(super) async fn test_here(
+    upstreams: &ChosenUpstreams,
+    candidates: &[MarkedCandidate],
+) -> HostFindings {
+    let tests = candidates.iter().map(async |marked| {
+        upstreams.loop_watch.watch(&marked.markers);
+        match prepare(upstreams, &marked.candidate).await? {
+            Ok(trial) => Some(Ok(trial.run(&marked.markers).await)),
+            Err(error) => Some(Err(error)),
+        }
+    });
+    let results = join_all(tests).await;
+
+    let mut findings = HostFindings {
+        looping: finish_watching(upstreams, candidates),
+        ..HostFindings::default()
+    };
+    let mut do_work = Vec::new();
+    for (MarkedCandidate { candidate, .. }, result) in candidates.iter().zip(results) {
+        let zone = candidate.zone();
+        let cause = upstreams.override_of(zone);
+        findings
+            .overrides
+            .extend(cause.map(|cause| override_reason(&cause, zone)));
+        match result {
+            Some(Ok(verdicts)) => do_work.push(findings.add(candidate, &verdicts)),
+            Some(Err(error)) => {
+                findings.failures.insert(error.to_string());
+                do_work.push(false);
+            }
+            None => {}
+        }
+    }
+
+    // Several candidates are the zones of one router, which need not know names in each.
+    findings.is_cut_off = !do_work.is_empty() && !do_work.contains(&true);
+    if do_work.len() > 1 && !findings.is_cut_off {
+        findings.failures.clear();
+    }
+    findings
+}
+
+/// Returns the words for the zones whose markers have reached this host, and would go round.
+pub(super) fn finish_watching(
+    upstreams: &ChosenUpstreams,
+    candidates: &[MarkedCandidate],
+) -> BTreeSet<String> {
+    candidates
+        .iter()
+        .filter(|marked| upstreams.loop_watch.finish(&marked.markers))
+        .map(|marked| marked.candidate.zone())
+        .filter(|zone| upstreams.override_of(zone).is_none())
+        .map(UpstreamZone::phrase)
+        .collect()
+}
+
+/// Gets ready to ask a candidate. Returns `None` if this host has nothing to test.
+pub(super) async fn prepare(
+    upstreams: &ChosenUpstreams,
+    candidate: &Candidate,
+) -> Option<Result<UpstreamTrial, StanzaBuildError>> {
+    let config = upstreams.applied().config?;
+    let is_overridden = config.choice_override(candidate.zone()).is_some();
+    if is_overridden && matches!(candidate, Candidate::Corefile) {
+        return None;
+    }
+    let (stanza, block) = directives_with(&config, upstreams.choices(), candidate)?;
+    Some(UpstreamTrial::prepare(&stanza, &block, &upstreams.neighbors).await)
+}
+
+/// Returns the directive for a candidate, and all that its block would have beside the `current` choices.
+fn directives_with(
+    config: &ValidatedConfig,
+    mut current: Vec<UpstreamChoice>,
+    candidate: &Candidate,
+) -> Option<(ForwardConfig, Vec<ForwardConfig>)> {
+    let (block, template) = config.blocks_with_upstream_settings().next()?;
+    current.retain(|choice| choice.zone != *candidate.zone());
+    let stanza = match candidate {
+        Candidate::Chosen(choice) => {
+            current.push(choice.clone());
+            stanza_for_choice(template, choice)
+        }
+        Candidate::Corefile => template.value.clone(),
+    };
+    let directives = config.forward_with_choices(block, &current);
+    Some((
+        stanza,
+        directives.into_iter().map(|line| line.value).collect(),
+    ))
+}
+
+/// Decides on a change from this host's findings and those of the other members, with their names.
+fn judge(own: &HostFindings, others: &[(String, Option<HostFindings>)]) -> TrialReport {
+    let mut report = TrialReport {
+        objection: own.describe_loop("this host"),
+        notes: Vec::new(),
+    };
+    if own.is_cut_off {
+        let cause = format!("this host gets no answers: {}", listed(&own.failures));
+        report.objection.get_or_insert(cause);
+    } else if !own.failures.is_empty() {
+        let failures = listed(&own.failures);
+        report
+            .notes
+            .push(format!("Not all servers work: {failures}."));
+    }
+    report.notes.extend(own.describe_overrides("this host"));
+
+    for (name, findings) in others {
+        let Some(findings) = findings else {
+            report
+                .notes
+                .push(format!("The member {name} has not finished its test."));
+            continue;
+        };
+        report.objection = report.objection.or_else(|| findings.describe_loop(name));
+        report.notes.extend(findings.describe_overrides(name));
+        if findings.is_cut_off && findings.overrides.is_empty() {
+            let failures = listed(&findings.failures);
+            report.notes.push(format!(
+                "The member {name} cannot reach these servers, and gets no answers: {failures}."
+            ));
+        }
+    }
+    report
+}
+
+impl Candidate {
+    pub(super) fn zone(&self) -> &UpstreamZone {
+        match self {
+            Self::Chosen(choice) => &choice.zone,
+            Self::Corefile => &UpstreamZone::Public,
+        }
+    }
+}
+
+impl HostFindings {
+    /// Adds the servers of a candidate that fail, and returns whether the host would get answers from it.
+    fn add(&mut self, candidate: &Candidate, verdicts: &[ServerVerdict]) -> bool {
+        // A router without an upstream refuses the names that it does not know.
+        let is_router = matches!(candidate, Candidate::Chosen(choice) if choice.is_router);
+        let mut has_answers = false;
+        let mut has_denials = false;
+        for verdict in verdicts {
+            let symptom = match &verdict.outcome {
+                TrialOutcome::Answers => None,
+                TrialOutcome::Declines(_) if is_router => None,
+                TrialOutcome::Declines(rcode) => Some(format!("answers {rcode}")),
+                TrialOutcome::DeniesAll => {
+                    Some("has no address for example.com or a.root-servers.net".to_owned())
+                }
+                TrialOutcome::Fails(failure) => Some(failure.clone()),
+            };
+            if !verdict.is_backup {
+                has_answers |= symptom.is_none();
+                // Clients take its denials as final, whatever the other servers know.
+                has_denials |= verdict.outcome == TrialOutcome::DeniesAll;
+            }
+            let server = &verdict.server;
+            self.failures
+                .extend(symptom.map(|symptom| format!("{server} {symptom}")));
+        }
+        has_answers && !has_denials
+    }
+
+    fn describe_loop(&self, host: &str) -> Option<String> {
+        (!self.looping.is_empty()).then(|| {
+            format!(
+                "there is a loop: a server sends queries for {} back to {host}",
+                listed(&self.looping)
+            )
+        })
+    }
+
+    fn describe_overrides(&self, host: &str) -> impl Iterator<Item = String> {
+        self.overrides
+            .iter()
+            .take(MAX_LISTED)
+            .map(move |reason| format!("That has no effect on {host}, because {reason}."))
+    }
+}
+
+fn listed(parts: &BTreeSet<String>) -> String {
+    join_abridged(&parts.iter().cloned().collect::<Vec<_>>(), MAX_LISTED)
+}
+
+#[cfg(test)]
+mod tests {
+    use portolan_forward::UpstreamConfig;
+    use portolan_proto::Rcode;
+
+    use super::*;
+
+    /// Returns whether servers with these outcomes work. Those after the first `main_count` are backups.
+    fn work(outcomes: &[TrialOutcome], main_count: usize) -> bool {
+        let verdicts: Vec<_> = outcomes
+            .iter()
+            .enumerate()
+            .map(|(index, outcome)| ServerVerdict {
+                server: UpstreamConfig::Addr("192.0.2.1:53".parse().unwrap()),
+                is_backup: index >= main_count,
+                outcome: outcome.clone(),
+            })
+            .collect();
+        HostFindings::default().add(&Candidate::Corefile, &verdicts)
+    }
+
+    #[test]
+    fn one_main_server_must_answer_and_none_may_deny_all_names() {
+        let refuses = TrialOutcome::Declines(Rcode::REFUSED);
+        assert!(work(&[refuses.clone(), TrialOutcome::Answers], 2));
+        assert!(!work(&[refuses, TrialOutcome::Answers], 1));
+        assert!(!work(&[TrialOutcome::Answers, TrialOutcome::DeniesAll], 2));
+        assert!(work(&[TrialOutcome::Answers, TrialOutcome::DeniesAll], 1));
+    }
+
+    #[test]
+    fn another_member_refuses_a_change_only_for_a_loop() {
+        let cut_off = HostFindings {
+            is_cut_off: true,
+            failures: ["192.0.2.1 times out".to_owned()].into(),
+            ..HostFindings::default()
+        };
+        let mut others = vec![("b".to_owned(), Some(cut_off)), ("c".to_owned(), None)];
+        let report = judge(&HostFindings::default(), &others);
+        assert_eq!(report.objection, None);
+        assert!(report.notes[0].contains("b cannot reach"), "{report:?}");
+        assert!(report.notes[1].contains("c has not finished"), "{report:?}");
+
+        others[1].1 = Some(HostFindings {
+            looping: ["public names".to_owned()].into(),
+            ..HostFindings::default()
+        });
+        let objection = judge(&HostFindings::default(), &others).objection.unwrap();
+        assert!(objection.ends_with("public names back to c"), "{objection}");
+    }
+}
