@@ -98,8 +98,8 @@ enum Command {
     Restore(restore::RestoreArgs),
     /// Dismiss the changes that were lost in a conflict between members, or in a fault
     Dismiss(ServerConnectionArgs),
-    /// List the upstream servers and their state (exit code 4 if one is down)
-    Upstreams(ServerConnectionArgs),
+    /// List or choose the upstream servers (exit code 4 if one is down)
+    Upstreams(upstreams::UpstreamsArgs),
     /// List the pool targets and their health (exit code 4 if one is down)
     Pools(ServerConnectionArgs),
     /// Show the public IP address (exit code 4 if it is unknown or unconfirmed)

@@ -24,8 +24,8 @@ use self::plugin::PagePlugins;
 use crate::access::ConsoleAccess;
 use crate::editor::zone::RecordStores;
 use crate::flush::ActiveCaches;
-use crate::household;
 use crate::services::RecentServices;
+use crate::{household, upstreams};
 
 /// The context of every handler of a page or an API route. Clones share their state.
 #[derive(Clone)]
@@ -68,7 +68,7 @@ pub struct ConsoleHandles {
 }
 
 impl Console {
-    /// Creates the console, and spawns its tasks.
+    /// Creates the console, spawns its tasks, and lets it take part in the tests of upstreams.
     pub fn new(handles: ConsoleHandles) -> Self {
         let handles = Arc::new(handles);
         let tasks = &handles.tasks;
@@ -76,6 +76,7 @@ impl Console {
         tasks.spawn(household::report_lost_changes(
             handles.view.settings.clone(),
         ));
+        upstreams::answer_members(&handles.members.requests, &handles.view.upstreams);
         Self(handles)
     }
 }

@@ -10,7 +10,7 @@
 //! | `routes` | The handlers of all pages and of the API |
 //! | `console` | What each handler is given, and the traits with which plugins add pages |
 //! | `page` | Templates, their view models and the assets |
-//! | `editor`, `household`, `flush` | Changes to records, to the settings and to the caches |
+//! | `editor`, `upstreams`, `household`, `flush` | Changes to records, to the upstreams, to the settings and to the caches |
 //! | `openapi`, `parameters` | The description of the API, and its parameters |
 //! | `access` | The networks and host names that the configuration admits |
 
@@ -26,6 +26,7 @@ pub mod page;
 pub mod parameters;
 pub mod routes;
 mod services;
+mod upstreams;
 
 pub use self::access::ConsoleAccess;
 pub use self::console::notices::PendingNotices;
@@ -42,5 +43,6 @@ pub use self::routes::dismiss::DismissalReport;
 pub use self::routes::members::answer_members;
 pub use self::routes::often_off::HostMarkReport;
 pub use self::routes::services::ServicePage;
+pub use self::routes::upstreams::UpstreamChangeReport;
 pub use self::routes::wan::{wan_page_route, wan_raw_route};
 pub use self::services::RecentServices;

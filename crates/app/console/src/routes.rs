@@ -16,6 +16,7 @@ mod pages;
 pub(crate) mod password;
 pub(crate) mod services;
 mod tokens;
+pub(crate) mod upstreams;
 pub(crate) mod wan;
 
 use portolan_admin::handler::{asset, get, handler};
@@ -35,6 +36,7 @@ pub use self::pages::show_home;
 use self::pages::{show_explain, show_records};
 use self::services::service_routes;
 use self::tokens::token_routes;
+use self::upstreams::upstream_routes;
 use crate::Console;
 use crate::page::{HEALTHY_ICON, HOME_SCREEN_ICON, SCRIPT, STYLE, UNHEALTHY_ICON};
 
@@ -50,6 +52,7 @@ pub fn all_routes(console: &Console) -> Vec<AdminRoute> {
     ]);
     routes.extend(service_routes(console));
     routes.extend(often_off_routes(console));
+    routes.extend(upstream_routes(console));
     routes.extend(login_routes(console));
     routes.extend(token_routes(console));
     routes.extend(backup_routes(console));

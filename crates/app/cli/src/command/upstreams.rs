@@ -1,14 +1,142 @@
-//! `portolan upstreams`: lists the upstreams of a running server and their state.
+//! `portolan upstreams`: lists the upstreams of a running server and their state, or changes them.
 
+use portolan_admin::RouteMethod;
+use portolan_admin::url::escaped;
+use portolan_console::UpstreamChangeReport;
 use portolan_daemon::ServerOptions;
+use portolan_forward::PROVIDERS;
+use portolan_inspection::upstreams::UpstreamSettingList;
 use portolan_inspection::{ListPage, UpstreamItem};
 
-use crate::api::{ServerConnectionArgs, search_path, show_pages};
+use crate::admin_client::AdminApiAddress;
+use crate::api::{
+    ServerConnectionArgs, fetch, parse_response, search_path, show_lines, show_pages,
+};
 use crate::exit::EXIT_DEGRADED;
 use crate::show::columns::table;
+use crate::terminal::print;
+
+/// The arguments of `portolan upstreams`.
+#[derive(Debug, clap::Args)]
+pub(super) struct UpstreamsArgs {
+    /// Server to connect to: `HOST:PORT` of its health endpoint, or `portolan/DNS-PORT` to choose
+    /// among several on this host [default: `PORTOLAN_AT` if set, otherwise the local server]
+    #[arg(long, value_name = "SERVER", global = true)]
+    at: Option<String>,
+    /// Print JSON
+    #[arg(long, global = true)]
+    json: bool,
+    #[command(subcommand)]
+    action: Option<UpstreamsAction>,
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum UpstreamsAction {
+    /// Choose the servers for public names or for one zone, on all members
+    Set {
+        #[arg(required = true, value_name = "SERVER", help = servers_help())]
+        servers: Vec<String>,
+        /// Domain or address range whose names the servers get [default: all public names]
+        #[arg(long)]
+        zone: Option<String>,
+        #[command(flatten)]
+        test: TestArgs,
+    },
+    /// Ask the router for its domain, for names without a dot and for the reverse names of this
+    /// network, on all members
+    Router {
+        /// IP address of the router
+        address: String,
+        /// Domain of the router, such as lan [default: the router is asked]
+        #[arg(long)]
+        domain: Option<String>,
+        #[command(flatten)]
+        test: TestArgs,
+    },
+    /// Go back to the Corefile for public names, for one zone or for the router's zones
+    Reset {
+        /// Domain or address range to reset, instead of the public names
+        #[arg(long)]
+        zone: Option<String>,
+        /// Reset the router's zones, instead of the public names
+        #[arg(long, conflicts_with = "zone")]
+        router: bool,
+        #[command(flatten)]
+        test: TestArgs,
+    },
+}
+
+#[derive(Debug, clap::Args)]
+struct TestArgs {
+    /// Make the change even if the servers fail their test
+    #[arg(long)]
+    force: bool,
+}
 
 /// Runs `portolan upstreams`.
-pub(super) fn run(options: &ServerOptions, server: &ServerConnectionArgs) -> anyhow::Result<u8> {
+pub(super) fn run(options: &ServerOptions, args: &UpstreamsArgs) -> anyhow::Result<u8> {
+    let server = ServerConnectionArgs {
+        at: args.at.clone(),
+        json: args.json,
+    };
+    match &args.action {
+        Some(action) => change(options, &server, action).map(|()| 0),
+        None => list(options, &server),
+    }
+}
+
+fn change(
+    options: &ServerOptions,
+    server: &ServerConnectionArgs,
+    action: &UpstreamsAction,
+) -> anyhow::Result<()> {
+    let (endpoint, test, fields) = match action {
+        UpstreamsAction::Set {
+            servers,
+            zone,
+            test,
+        } => (
+            "set",
+            test,
+            [("servers", Some(servers.join(" "))), ("zone", zone.clone())],
+        ),
+        UpstreamsAction::Router {
+            address,
+            domain,
+            test,
+        } => (
+            "router",
+            test,
+            [
+                ("address", Some(address.clone())),
+                ("domain", domain.clone()),
+            ],
+        ),
+        UpstreamsAction::Reset { zone, router, test } => (
+            "reset",
+            test,
+            [("zone", zone.clone()), ("router", Some(router.to_string()))],
+        ),
+    };
+
+    // The fields are in the body, because the path of a server's URL may identify an account.
+    let form: Vec<_> = fields
+        .into_iter()
+        .chain([("force", Some(test.force.to_string()))])
+        .filter_map(|(name, value)| Some(format!("{name}={}", escaped(&value?))))
+        .collect();
+    let path = format!("/api/v1/upstreams/{endpoint}");
+    let address = AdminApiAddress::find(options, server.at.as_deref())?;
+    let body = address.request_with_body(RouteMethod::Post, &path, &form.join("&"))?;
+    if server.json {
+        print(&body);
+    } else {
+        show_lines(&[parse_response::<UpstreamChangeReport>(&body)?.text]);
+    }
+    Ok(())
+}
+
+fn list(options: &ServerOptions, server: &ServerConnectionArgs) -> anyhow::Result<u8> {
     let path = search_path(options, server, "upstreams", None, &[])?;
     let mut is_any_down = false;
     show_pages(
@@ -21,7 +149,38 @@ pub(super) fn run(options: &ServerOptions, server: &ServerConnectionArgs) -> any
             show_upstreams(page)
         },
     )?;
+
+    // The states are for every reader, and the settings only for those who may change them.
+    if !server.json
+        && let Ok(body) = fetch(options, server, "/api/v1/upstreams/settings")
+    {
+        show_lines(&show_settings(&parse_response(&body)?));
+    }
     Ok(if is_any_down { EXIT_DEGRADED } else { 0 })
+}
+
+/// Formats the settings as a table after an empty line, if there are any.
+fn show_settings(list: &UpstreamSettingList) -> Vec<String> {
+    if list.items.is_empty() {
+        return Vec::new();
+    }
+    let head = ["SETTING", "SERVERS", "NOTE"].map(str::to_owned);
+    let rows = list.items.iter().map(|item| {
+        let zone = match &*item.zone {
+            "." => "public names".to_owned(),
+            zone if item.router => format!("{zone} (router)"),
+            zone => zone.to_owned(),
+        };
+        let note = item.overridden.clone().unwrap_or_default();
+        [zone, item.servers.join(" "), note]
+    });
+    let rows: Vec<_> = std::iter::once(head).chain(rows).collect();
+    std::iter::once(String::new()).chain(table(&rows)).collect()
+}
+
+fn servers_help() -> String {
+    let providers = PROVIDERS.map(|provider| provider.name).join(", ");
+    format!("A provider ({providers}), or an address as in the forward directive")
 }
 
 /// Formats the upstreams as a table.

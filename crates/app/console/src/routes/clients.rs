@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::time::Duration;
 
 use askama::Template;
@@ -10,10 +11,12 @@ use portolan_admin::fields::Fields;
 use portolan_admin::url::link;
 use portolan_admin::{AdminRequest, AdminResponse};
 use portolan_clients::{ClientRole, MacAddress};
+use portolan_forward::Question;
 use portolan_inspection::ListPage;
 use portolan_inspection::clients::devices::{Device, RECENT_HOURS};
 use portolan_inspection::clients::selection::durable_client;
 use portolan_inspection::text::{count, grouped};
+use portolan_proto::{Class, Name, Rtype};
 use schemars::JsonSchema;
 use serde::Deserialize;
 
@@ -33,6 +36,7 @@ struct ClientsPage<'a> {
     is_recorded: bool,
     has_counts: bool,
     has_groups: bool,
+    offers_router: bool,
     notes: Vec<String>,
     sections: Vec<String>,
     order: DeviceOrder,
@@ -106,6 +110,7 @@ pub async fn clients_page(console: &Console, request: &AdminRequest) -> AdminRes
         }
         _ => None,
     };
+    let offers_router = router_could_name_any(console, &devices);
     devices.retain(|device| device.contains(&params.text));
     order.sort(&mut devices, &new);
     let Some(list) = ListPage::paginate(devices, &params.page, |device| device.key.clone()) else {
@@ -135,6 +140,7 @@ pub async fn clients_page(console: &Console, request: &AdminRequest) -> AdminRes
         is_recorded: console.view.clients.is_maintained(),
         has_counts,
         has_groups: rows.iter().any(|row| row.group.is_some()),
+        offers_router,
         notes: report.notes,
         sections: plugins()
             .filter_map(|plugin| plugin.clients_section(&frame))
@@ -144,6 +150,25 @@ pub async fn clients_page(console: &Console, request: &AdminRequest) -> AdminRes
         next: list.next.map(|next| order.link(&params.text, &next)),
         frame,
     }))
+}
+
+/// Returns whether a device has no name, and no upstream is asked for it.
+fn router_could_name_any(console: &Console, devices: &[Device]) -> bool {
+    if !console.view.upstreams.lack_router() {
+        return false;
+    }
+    let config = console.view.active_config.load();
+    devices
+        .iter()
+        .map(|device| &device.identity)
+        .filter(|client| client.name.is_none() && client.role == ClientRole::Device)
+        .filter(|client| matches!(client.address, IpAddr::V4(address) if address.is_private()))
+        .any(|client| {
+            let question = Question::new(&Name::reverse(client.address), Rtype::PTR, Class::IN);
+            config
+                .resolvers()
+                .any(|resolver| resolver.is_special_use(&question))
+        })
 }
 
 /// Renders the page of the client in the parameter `client` for an authorized viewer.

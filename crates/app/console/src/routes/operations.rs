@@ -126,6 +126,7 @@ pub(super) fn all_operations(console: &Console) -> Vec<Operation> {
     built_in()
         .into_iter()
         .chain(super::editor::operations::operations())
+        .chain(super::upstreams::operations())
         .chain(of_plugins)
         .collect()
 }

@@ -18,7 +18,8 @@ use crate::editor::input::{domain_name, inferred_type};
 /// The domain of home networks (RFC 8375).
 const HOME_DOMAIN: &str = "home.arpa";
 
-/// Returns the domain of short names: the only dynamic zone, or else that of the custom records.
+/// Returns the domain of short names: the only dynamic zone, or else that of the custom records, or else
+/// that of the host.
 pub(super) fn obvious_domain(console: &Console) -> Option<String> {
     let config = console.view.active_config.load();
     let zones = console.editor.editable_zones(&config);
@@ -27,7 +28,13 @@ pub(super) fn obvious_domain(console: &Console) -> Option<String> {
         return (apexes.len() == 1).then(|| display_name(apex));
     }
     config.custom_records().next()?;
-    let usual = usual_domain(&console.view.household());
+    let of_host = || {
+        config
+            .blocks
+            .iter()
+            .find_map(|block| block.host_domain.clone())
+    };
+    let usual = usual_domain(&console.view.household()).or_else(of_host);
     Some(
         usual
             .as_ref()
