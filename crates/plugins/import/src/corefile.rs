@@ -92,19 +92,21 @@ const PRIVATE_RELAY_NAMES: &str = "mask.icloud.com mask-h2.icloud.com";
 pub(super) const PROXY_NETWORKS: &str = "127.0.0.0/8 ::1 172.16.0.0/12";
 
 const HEADER: &str = "\
-# The DNS server of a home network. Lists, rules, clients, groups and records are not in
-# this file: change them in the console or with the `portolan` command.";
+# The DNS server of a home network. Lists, rules, clients, groups, records and upstreams
+# are settings: change them in the console or with the `portolan` command.";
 
 const CONTAINER_NAMES: [&str; 8] = [
-    "names {container}.home.arpa {service}.{project}.home.arpa",
+    "names {container}.{$HOME_DOMAIN:home.arpa} {service}.{project}.{$HOME_DOMAIN:home.arpa}",
     "# This name tells apart containers that are called the same on two hosts.",
-    "names {container}.{node}.home.arpa",
+    "names {container}.{node}.{$HOME_DOMAIN:home.arpa}",
     "# The host has a name too, unless a container or a record takes it.",
-    "host_name {node}.home.arpa",
+    "host_name {node}.{$HOME_DOMAIN:home.arpa}",
     "# A cluster starts only with a secret, in CLUSTER_SECRET or else in this file.",
     "cluster_secret_file cluster.secret",
     "fallthrough",
 ];
+
+const MACHINE_NAME: &str = "{name}.{$HOME_DOMAIN:home.arpa}";
 
 /// Without the directive, the server's log, `status` and `top` would still show names.
 const NO_QUERY_LOG: [&str; 4] = [
@@ -152,11 +154,11 @@ impl CorefileDraft {
         file.line(
             "# Answer the guests and nodes of Proxmox, if PROXMOX_URL and its token are set.",
         );
-        file.line("proxmox");
+        file.directive("proxmox", [format!("names {MACHINE_NAME}")]);
         file.line(
             "# Answer the devices that you name with `portolan client set` or on the Clients page.",
         );
-        file.line("device-names");
+        file.line(format_args!("device-names {MACHINE_NAME}"));
         file.gap();
         self.blocking.write(&mut file);
         self.query_log.write(&mut file);

@@ -27,18 +27,11 @@ const TIME_SERVER_COMMENT: [&str; 3] = [
     "# The last one also resolves the host names in UPSTREAMS if this host cannot.",
 ];
 
-const ROUTER_EXAMPLE: [&str; 4] = [
-    "# If the router knows the names of its DHCP clients, forward those names to it.",
-    "# forward lan 192.168.1.1",
-    "# forward single-label 192.168.1.1",
-    "# forward 192.168.1.0/24 192.168.1.1",
-];
+const SETTINGS_COMMENT: &str =
+    "# With `settings`, the servers that you choose with `portolan upstreams` replace these.";
 
 impl ForwardDraft {
     pub(in crate::corefile) fn write(&self, file: &mut CorefileWriter) {
-        if self.zones.is_empty() {
-            ROUTER_EXAMPLE.iter().for_each(|line| file.line(line));
-        }
         // Each local zone belongs to the directive that would otherwise forward it.
         let mut local_zones: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for zone in self
@@ -66,12 +59,15 @@ impl ForwardDraft {
             );
         }
         let (upstreams, common) = self.directive_parts(&[]);
+        let settings = vec!["settings".to_owned()];
         let mut properties = [
+            settings.clone(),
             self.policy_and_expiry(&[]),
             common.clone(),
             local_lines(None),
         ]
         .concat();
+        file.line(SETTINGS_COMMENT);
         if self.upstreams.is_empty() {
             file.line(BACKUP_COMMENT);
         }
@@ -91,7 +87,7 @@ impl ForwardDraft {
         let order = IN_ORDER.map(str::to_owned);
         file.directive(
             format_args!("forward . {upstreams} {last}"),
-            order.into_iter().chain(common),
+            settings.into_iter().chain(order).chain(common),
         );
     }
 
