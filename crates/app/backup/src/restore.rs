@@ -45,7 +45,7 @@ const DAMAGED_SETTINGS: &str = "The stored settings are damaged, so a restore ke
 const WITHOUT_COPY: &str =
     "Without a state directory, a restore keeps no copy of what it replaces.";
 
-const WITHOUT_COREFILE: &str = "A backup does not contain the Corefile, which has the upstreams. On a new host, copy \
+const WITHOUT_COREFILE: &str = "A backup does not contain the Corefile. On a new host, copy \
                                 that too, with the environment variables that it uses.";
 
 /// Returns the notice of a restore that was cut off, which is raised if the last run has left it. This

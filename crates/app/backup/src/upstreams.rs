@@ -22,8 +22,13 @@ impl BackupPart for UpstreamsPart {
         let has_upstreams = backup
             .setting_kinds()
             .any(|kind| kind == SettingKind::Upstreams);
-        if has_upstreams && !self.0.are_asked_for() {
+        if has_upstreams && !self.0.are_enabled() {
             let note = "The upstreams have no effect until you add the line settings to the forward directive of the Corefile.";
+            report.notes.push(note.to_owned());
+        }
+        if self.0.are_remembered() {
+            let note = "This host uses the last known upstreams, which the settings lack. A restore replaces them with \
+                        those of the backup, or else of the Corefile.";
             report.notes.push(note.to_owned());
         }
         Ok(Vec::new())

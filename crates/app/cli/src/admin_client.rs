@@ -446,7 +446,7 @@ fn send<S: ByteStream + 'static>(
     match status.as_u16() {
         200 => Ok(body.into_owned()),
         // The body says what is wrong with the request.
-        400 | 409 | 507 if !body.is_empty() => {
+        400 | 409 | 422 | 507 if !body.is_empty() => {
             anyhow::bail!("{}", error_detail(body.trim_end()))
         }
         401 | 403 | 421 | 429 if !body.is_empty() => Err(RequestRefusedError {
@@ -492,7 +492,10 @@ fn error_detail(body: &str) -> String {
                 let (_, reason) = detail.split_once(": ")?;
                 format!("invalid value {reason}")
             }
-            Some("name" | "type" | "duration" | "zone" | "ids" | "source" | "password") => {
+            Some(
+                "name" | "type" | "duration" | "zone" | "ids" | "source" | "password" | "servers"
+                | "address",
+            ) => {
                 format!("invalid value for {detail}")
             }
             Some("groups") => format!(

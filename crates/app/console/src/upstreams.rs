@@ -4,14 +4,18 @@ mod members;
 mod router;
 mod trial;
 
+use std::time::Duration;
+
+use portolan_admin::AdminRequest;
 use portolan_admin::error::{RequestError, UrlParameterError, failure};
 use portolan_admin::settings::wait_for_members;
 use portolan_forward::{ServerList, UpstreamChoice, UpstreamZone};
 use portolan_household::change::Draft;
 use portolan_household::{ChangeError, Moment};
-use portolan_inspection::text::capitalize;
+use portolan_inspection::text::{capitalize, join_abridged};
 use portolan_members::ChangedSetting;
 use tokio::sync::Mutex;
+use tokio::time::timeout;
 
 pub(crate) use self::members::answer_members;
 pub(crate) use self::router::RouterRequest;
@@ -33,7 +37,7 @@ pub(crate) enum UpstreamRequest {
 /// The reason why a change is not made.
 pub(crate) enum UpstreamRefusal {
     /// The test has failed for this cause, and the change can be forced.
-    Tested(String),
+    TestFailed(String),
     Other(RequestError),
 }
 
@@ -58,15 +62,20 @@ struct UpstreamChange {
 /// Held during a change, so that each starts from the result of the previous one and few tests run at a time.
 static TURN: Mutex<()> = Mutex::const_new(());
 
-/// Tests and makes a change in the name of `author`. If it `is_forced`, a failed test is only reported.
+/// The time for this host to apply a change, which includes a reload that may be running.
+const APPLY_TIMEOUT: Duration = Duration::from_secs(15);
+
+const MAX_LISTED_ZONES: usize = 8;
+
+/// Tests and makes a change in the name of `sender`. If it `is_forced`, a failed test is only reported.
 pub(crate) async fn change_upstreams(
     console: &Console,
-    author: &str,
+    sender: &AdminRequest,
     request: UpstreamRequest,
     is_forced: bool,
 ) -> Result<UpstreamConfirmation, UpstreamRefusal> {
     let view = &console.view;
-    if !view.upstreams.are_asked_for() {
+    if !view.upstreams.are_enabled() {
         let detail = "this server takes no upstreams from the settings: add the line settings to the \
                       forward directive for \".\" in its Corefile";
         return Err(failure(409, detail).into());
@@ -75,6 +84,9 @@ pub(crate) async fn change_upstreams(
     let _turn = TURN.lock().await;
 
     let change = plan(console, request).await?;
+    if !is_forced && let Some(cause) = change.objection {
+        return Err(UpstreamRefusal::TestFailed(cause));
+    }
     // A limit refuses the change whatever the test shows, so it comes first.
     let household = view.household();
     household
@@ -85,7 +97,7 @@ pub(crate) async fn change_upstreams(
         trial::run(console, &change.candidates(), is_forced).await;
     let objection = change.objection.clone().or(objection);
     if !is_forced && let Some(cause) = objection {
-        return Err(UpstreamRefusal::Tested(cause));
+        return Err(UpstreamRefusal::TestFailed(cause));
     }
 
     let mut reservations: Vec<_> = objection
@@ -93,7 +105,7 @@ pub(crate) async fn change_upstreams(
         .into_iter()
         .chain(notes)
         .collect();
-    reservations.extend(store(console, author, &change).await?);
+    reservations.extend(store(console, sender, &change).await?);
     let has_reservations = !reservations.is_empty();
     let mut sentences = vec![change.summary];
     sentences.extend(reservations);
@@ -113,7 +125,7 @@ async fn plan(console: &Console, request: UpstreamRequest) -> Result<UpstreamCha
         .collect();
     match request {
         UpstreamRequest::Set { zone, servers } => Ok(UpstreamChange {
-            summary: format!("The setting for {} is now {servers}.", zone.phrase()),
+            summary: format!("You have chosen {servers} for {}.", zone.phrase()),
             set: vec![UpstreamChoice {
                 zone,
                 servers,
@@ -127,6 +139,13 @@ async fn plan(console: &Console, request: UpstreamRequest) -> Result<UpstreamCha
             change
                 .reset
                 .retain(|zone| change.set.iter().all(|choice| choice.zone != *zone));
+            if !change.reset.is_empty() {
+                let ended = format!(
+                    " No router is asked any longer for {}.",
+                    listed(&change.reset)
+                );
+                change.summary.push_str(&ended);
+            }
             Ok(change)
         }
         UpstreamRequest::Reset(zone) => plan_reset(&current, zone),
@@ -171,27 +190,44 @@ fn plan_reset(
 /// Stores a change and waits for its effect. Returns sentences about the hosts on which it has none.
 async fn store(
     console: &Console,
-    author: &str,
+    sender: &AdminRequest,
     change: &UpstreamChange,
 ) -> Result<Vec<String>, RequestError> {
     let view = &console.view;
     let version = console.members.settings_version();
+    let author = sender.identity.author_name();
     let stored = change.clone();
-    change_household(&view.settings, author, move |draft| {
+    change_household(&view.settings, &author, move |draft| {
         Ok::<_, ChangeFailure>(stored.edit(draft)?)
     })
     .await?;
+    tracing::info!(
+        plugin = "forward",
+        author = &*author,
+        client = sender.client.map(tracing::field::display),
+        change = change.summary,
+        "upstream settings changed"
+    );
 
     let set = change.set.iter().map(|choice| &choice.zone);
     view.upstreams.forget(set.chain(&change.reset));
     let members = &console.members;
-    let ((), elsewhere) = tokio::join!(
-        view.upstreams.catch_up(),
+    let (applied, elsewhere) = tokio::join!(
+        timeout(APPLY_TIMEOUT, view.upstreams.catch_up()),
         members.confirm_on_members(version, &ChangedSetting::Upstreams)
     );
-    let failure = view.upstreams.applied().failure;
-    let here = failure.map(|cause| format!("This host cannot apply all upstreams: {cause}."));
+    let here = match (applied, view.upstreams.applied().failure) {
+        (Err(_), _) => Some("This host has not applied the change yet.".to_owned()),
+        (Ok(()), Some(cause)) => Some(format!("This host cannot apply all upstreams: {cause}.")),
+        (Ok(()), None) => None,
+    };
     Ok(here.into_iter().chain(elsewhere).collect())
+}
+
+/// Names some zones in a sentence.
+fn listed(zones: &[UpstreamZone]) -> String {
+    let phrases: Vec<_> = zones.iter().map(UpstreamZone::phrase).collect();
+    join_abridged(&phrases, MAX_LISTED_ZONES)
 }
 
 impl UpstreamChange {

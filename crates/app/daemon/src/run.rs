@@ -41,7 +41,7 @@ use self::config_input::ConfigInput;
 use self::digests::{ConfigDigests, ReloadCounters};
 use self::listeners::LoggedListeners;
 use self::process_log::{ProcessLog, log_panics};
-use self::upstreams::UpstreamFollower;
+use self::upstreams::{UpstreamFollower, UpstreamPlan};
 use crate::admin::reload::{MAX_QUEUED_RELOADS, ReloadRequest};
 use crate::bindings::BindAddressWatcher;
 use crate::generation::{ConfigGeneration, ListenPlan};
@@ -369,14 +369,23 @@ impl Supervisor {
         }
     }
 
-    /// Builds `config` with the upstreams in the settings and starts serving it, without updating the state that tracks the
-    /// configuration file.
+    /// Builds `config` with the upstreams in the settings and starts serving it, without updating the
+    /// state that tracks the configuration file.
     async fn install(
         &mut self,
         config: &ValidatedConfig,
         load_timeout: Duration,
     ) -> anyhow::Result<Vec<String>> {
         let upstreams = self.plan_upstreams(config).await;
+        self.install_with(config, &upstreams, load_timeout).await
+    }
+
+    async fn install_with(
+        &mut self,
+        config: &ValidatedConfig,
+        upstreams: &UpstreamPlan,
+        load_timeout: Duration,
+    ) -> anyhow::Result<Vec<String>> {
         let with_upstreams = upstreams.apply_to(config);
         let mut next = self
             .generation

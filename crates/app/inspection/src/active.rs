@@ -7,6 +7,7 @@ mod problems;
 mod rewrites;
 pub(crate) mod states;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
@@ -203,6 +204,14 @@ impl ActiveConfigSnapshot {
         self.blocks
             .iter()
             .filter_map(|block| block.resolver.as_ref())
+    }
+
+    /// Returns the configured servers that get public names while they work, without repetitions.
+    pub fn public_upstreams(&self) -> BTreeSet<String> {
+        self.resolvers()
+            .flat_map(Resolver::public_upstreams)
+            .map(ToString::to_string)
+            .collect()
     }
 
     /// Returns whether any Docker engine is unreachable.

@@ -251,6 +251,9 @@ pub struct UpstreamItem {
     /// Whether it is asked only while the other upstreams of its directive are out of service.
     #[serde(default)]
     pub backup: bool,
+    /// The first zones whose names it gets, if it does not get all public names.
+    #[serde(default)]
+    pub zones: Vec<String>,
     /// The file and line of the first `forward` directive that uses the upstream.
     pub written: Option<String>,
     /// The upstream's health: `good`, `suspect`, `failing` or `down`.

@@ -21,13 +21,13 @@ pub struct ChosenUpstreams {
     pub loop_watch: Arc<LoopWatch>,
     /// The networks of this host.
     pub neighbors: NeighborNetworks,
+    /// Whether the interfaces and the default gateway are those of a container, and not of the house.
+    pub is_in_bridged_container: bool,
     settings: SharedSettings,
     known: Mutex<KnownUpstreams>,
     /// Notified when a zone has been forgotten, which can change the choices without a new snapshot.
     forgotten: Notify,
     applied: watch::Sender<AppliedUpstreams>,
-    /// Whether the default gateway is that of a container engine, and so not the router.
-    is_in_bridged_container: bool,
 }
 
 /// The result of the daemon's last attempt to apply the choices.
@@ -51,11 +51,11 @@ impl ChosenUpstreams {
         Self {
             loop_watch: Arc::default(),
             neighbors,
+            is_in_bridged_container,
             settings,
             known: Mutex::default(),
             forgotten: Notify::new(),
             applied: watch::Sender::default(),
-            is_in_bridged_container,
         }
     }
 
@@ -67,6 +67,12 @@ impl ChosenUpstreams {
     /// Returns what [`Self::choices`] come from, to be stored.
     pub fn known(&self) -> KnownUpstreams {
         self.lock_updated().clone()
+    }
+
+    /// Returns whether some of the choices are only the last known ones.
+    pub fn are_remembered(&self) -> bool {
+        self.lock_updated()
+            .differs_from(&self.settings.snapshot(), now())
     }
 
     /// Starts from what an earlier run has stored.
@@ -107,7 +113,7 @@ impl ChosenUpstreams {
     }
 
     /// Returns whether the active configuration asks for the settings.
-    pub fn are_asked_for(&self) -> bool {
+    pub fn are_enabled(&self) -> bool {
         self.applied.borrow().config.is_some()
     }
 
@@ -121,8 +127,8 @@ impl ChosenUpstreams {
     }
 
     /// Returns whether a router could be chosen here, and none is.
-    pub fn lack_router(&self) -> bool {
-        self.are_asked_for() && !self.choices().iter().any(|choice| choice.is_router)
+    pub fn can_offer_router(&self) -> bool {
+        self.are_enabled() && !self.choices().iter().any(|choice| choice.is_router)
     }
 
     /// Returns the default gateway, if it may be the router of a home. This reads the routing table.

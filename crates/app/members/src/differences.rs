@@ -143,16 +143,16 @@ fn records(has: ComparedMember<'_>, lacks: ComparedMember<'_>) -> Option<Problem
 }
 
 fn zones(has: ComparedMember<'_>, lacks: ComparedMember<'_>) -> Option<Problem> {
-    // The zones may come from the settings, and then no directive is there to be copied.
-    if upstreams::ignores_settings_of(has, lacks) {
-        return None;
-    }
     let routes = lacks.facts.zones.as_ref()?;
     let reported = has.facts.zones.as_ref()?;
-    let missing: Vec<_> =
-        reported
-            .iter()
-            .filter_map(|ZoneReport { zone, upstreams }| {
+    let missing: Vec<_> = reported
+        .iter()
+        // A zone of the settings has no directive that could be copied.
+        .filter(|report| !report.is_setting)
+        .filter_map(
+            |ZoneReport {
+                 zone, upstreams, ..
+             }| {
                 let zone: Name = zone.parse().ok()?;
                 let upstreams = upstreams.as_ref()?;
                 // A zone also resolves if it is served there, or if its queries end at the same upstream.
@@ -169,8 +169,9 @@ fn zones(has: ComparedMember<'_>, lacks: ComparedMember<'_>) -> Option<Problem> 
                     upstreams.iter().any(|upstream| upstream.ip() == address)
                 });
                 (!is_its_upstream && !routes.iter().any(resolves_it)).then(|| display_name(&zone))
-            })
-            .collect();
+            },
+        )
+        .collect();
     (!missing.is_empty()).then(|| {
         let has = has.name;
         let lacks = lacks.name;
@@ -309,6 +310,38 @@ mod tests {
                 "{other}"
             );
         }
+    }
+
+    #[test]
+    fn a_member_without_the_upstreams_of_the_settings_is_one_problem() {
+        let applying = json!({
+            "upstreams": {"takes_settings": true, "has_settings": true, "public": ["192.0.2.1"]},
+            "zones": [{"zone": "lan.", "upstreams": ["192.0.2.2:53"], "is_setting": true}],
+        });
+        let other = json!({"upstreams": {"public": ["192.0.2.3"]}, "zones": []});
+        assert_eq!(
+            compare(applying.clone(), other),
+            ["member_ignores_upstreams b"]
+        );
+        assert_eq!(compare(applying, json!({})), ["member_ignores_upstreams b"]);
+        assert!(compare(json!({"upstreams": {"takes_settings": true}}), json!({})).is_empty());
+    }
+
+    #[test]
+    fn public_upstreams_may_differ_if_one_member_asks_the_other() {
+        let a = json!({"upstreams": {"public": ["192.0.2.53"]}, "address": "192.0.2.1"});
+        let b = |upstream: &str| {
+            json!({
+                "upstreams": {"public": [format!("tls://{upstream}")]},
+                "zones": [{"zone": ".", "upstreams": [format!("{upstream}:853")]}],
+            })
+        };
+        assert_eq!(
+            compare(a.clone(), b("192.0.2.54")),
+            ["member_upstreams_differ b"]
+        );
+        assert!(compare(a.clone(), b("192.0.2.1")).is_empty());
+        assert!(compare(a.clone(), a).is_empty());
     }
 
     #[test]

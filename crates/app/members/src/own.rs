@@ -5,7 +5,7 @@ use std::net::{SocketAddr, UdpSocket};
 use std::sync::atomic::Ordering;
 
 use portolan_cluster::{MEMBER_ABSENT, MEMBER_MISSING, MEMBER_OFF, MemberState};
-use portolan_forward::{ChoiceOverride, Resolver, UpstreamZone};
+use portolan_forward::{ChoiceOverride, UpstreamOrigin, UpstreamZone};
 use portolan_household::SettingKind;
 use portolan_inspection::ActiveConfigSnapshot;
 use portolan_inspection::status::problems;
@@ -113,14 +113,14 @@ impl MemberReporter {
         let chosen = &self.view.upstreams;
         let cause = chosen.override_of(&UpstreamZone::Public);
         UpstreamsReport {
-            takes_settings: chosen.are_asked_for(),
+            takes_settings: chosen.are_enabled(),
             has_settings: !chosen.applied().choices.is_empty(),
             uses_variable: cause == Some(ChoiceOverride::Variable),
             public: config
-                .resolvers()
-                .flat_map(Resolver::public_upstreams)
+                .public_upstreams()
+                .iter()
                 .take(MAX_PUBLIC_UPSTREAMS)
-                .map(|upstream| (self.view.redact)(&upstream.to_string()))
+                .map(|upstream| (self.view.redact)(upstream))
                 .collect(),
         }
     }
@@ -129,7 +129,10 @@ impl MemberReporter {
 fn zones(config: &ActiveConfigSnapshot) -> Option<Vec<ZoneReport>> {
     let mut zones = BTreeSet::new();
     for block in &config.blocks {
-        let served = block.zones.all().into_iter().map(|zone| (zone.apex, None));
+        let served = block.zones.all().into_iter().map(|zone| ZoneReport {
+            zone: zone.apex.to_string(),
+            ..ZoneReport::default()
+        });
         let forwarded = block
             .resolver
             .iter()
@@ -141,16 +144,14 @@ fn zones(config: &ActiveConfigSnapshot) -> Option<Vec<ZoneReport>> {
                     .filter_map(|upstream| upstream.address.parse().ok())
                     .take(MAX_UPSTREAMS)
                     .collect();
-                stanza
-                    .forwarded_zones()
-                    .iter()
-                    .map(move |zone| (zone.clone(), Some(upstreams.clone())))
+                stanza.forwarded_zones().iter().map(move |zone| ZoneReport {
+                    zone: zone.to_string(),
+                    upstreams: Some(upstreams.clone()),
+                    is_setting: stanza.origin() == UpstreamOrigin::Setting,
+                })
             });
-        for (zone, upstreams) in served.chain(forwarded) {
-            zones.insert(ZoneReport {
-                zone: zone.to_string(),
-                upstreams,
-            });
+        for zone in served.chain(forwarded) {
+            zones.insert(zone);
             if zones.len() > MAX_ZONES {
                 return None;
             }

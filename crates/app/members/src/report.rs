@@ -113,6 +113,8 @@ pub(crate) struct ZoneReport {
     pub(crate) zone: String,
     /// The addresses of its first upstreams, or `None` if the member serves it itself.
     pub(crate) upstreams: Option<BTreeSet<SocketAddr>>,
+    /// Whether its upstreams come from the settings.
+    pub(crate) is_setting: bool,
 }
 
 /// The limits that keep a report within [`MAX_REQUEST_BYTES`].

@@ -11,7 +11,9 @@ mod zone;
 pub use provider::{PROVIDERS, Provider};
 pub use servers::ServerList;
 pub(crate) use servers::words;
-pub use stanzas::{ChoiceOverride, apply_choices, overriding_line, stanza_for_choice};
+pub use stanzas::{
+    ChoiceOverride, TIME_SERVERS, apply_choices, overriding_line, stanza_for_choice,
+};
 pub use zone::UpstreamZone;
 
 /// The servers that were chosen for one zone.

@@ -54,8 +54,8 @@ pub use cache::{
     setup as cache_setup,
 };
 pub use choice::{
-    ChoiceOverride, PROVIDERS, Provider, ServerList, UpstreamChoice, UpstreamOrigin, UpstreamZone,
-    apply_choices, overriding_line, stanza_for_choice,
+    ChoiceOverride, PROVIDERS, Provider, ServerList, TIME_SERVERS, UpstreamChoice, UpstreamOrigin,
+    UpstreamZone, apply_choices, overriding_line, stanza_for_choice,
 };
 pub use clients::{AllowFrom, AllowedClients, NeighborNetworks, client_network};
 pub use config::{

@@ -356,7 +356,9 @@ pub(crate) fn change_advice(config: &ForwardConfig) -> Option<String> {
             let zone = UpstreamZone::from(config.from.clone());
             format!("To use other servers, run `{COMMAND} --zone {zone}`.")
         }
-        _ => format!("To use other servers, run `{COMMAND} --zone RANGE`."),
+        _ => format!(
+            "To use other servers, run `{COMMAND} --zone RANGE`, with the range that `portolan upstreams` lists."
+        ),
     })
 }
 

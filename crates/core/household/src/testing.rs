@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use portolan_clients::ClientName;
 use portolan_runtime::clock::now;
-use portolan_state::{SettingsError, SettingsPolicy, SharedSettings, StateDirectory};
+use portolan_state::{
+    SettingsError, SettingsPolicy, SettingsSnapshot, SharedSettings, StateDirectory,
+};
 
 use crate::backup::{self, SavedSetting};
 use crate::change::{ClientChange, Draft, GroupChange};
@@ -44,6 +46,10 @@ impl Member {
 
     pub(crate) fn household(&self) -> Arc<Household> {
         Household::of(&self.0.snapshot(), now())
+    }
+
+    pub(crate) fn snapshot(&self) -> Arc<SettingsSnapshot> {
+        self.0.snapshot()
     }
 
     pub(crate) fn conflicts(&self) -> Vec<String> {

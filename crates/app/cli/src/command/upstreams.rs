@@ -8,7 +8,7 @@ use portolan_forward::PROVIDERS;
 use portolan_inspection::upstreams::UpstreamSettingList;
 use portolan_inspection::{ListPage, UpstreamItem};
 
-use crate::admin_client::AdminApiAddress;
+use crate::admin_client::{AdminApiAddress, is_unanswered};
 use crate::api::{
     ServerConnectionArgs, fetch, parse_response, search_path, show_lines, show_pages,
 };
@@ -36,7 +36,7 @@ enum UpstreamsAction {
     Set {
         #[arg(required = true, value_name = "SERVER", help = servers_help())]
         servers: Vec<String>,
-        /// Domain or address range whose names the servers get [default: all public names]
+        /// Domain, address range or `single-label` whose names the servers get [default: all public names]
         #[arg(long)]
         zone: Option<String>,
         #[command(flatten)]
@@ -45,7 +45,7 @@ enum UpstreamsAction {
     /// Ask the router for its domain, for names without a dot and for the reverse names of this
     /// network, on all members
     Router {
-        /// IP address of the router
+        /// IP address of the router, with a port if that is not 53
         address: String,
         /// Domain of the router, such as lan [default: the router is asked]
         #[arg(long)]
@@ -150,11 +150,13 @@ fn list(options: &ServerOptions, server: &ServerConnectionArgs) -> anyhow::Resul
         },
     )?;
 
-    // The states are for every reader, and the settings only for those who may change them.
-    if !server.json
-        && let Ok(body) = fetch(options, server, "/api/v1/upstreams/settings")
-    {
-        show_lines(&show_settings(&parse_response(&body)?));
+    if !server.json {
+        match fetch(options, server, "/api/v1/upstreams/settings") {
+            Ok(body) => show_lines(&show_settings(&parse_response(&body)?)),
+            // The states are also for other readers, and a server of the last release has no such settings.
+            Err(error) if is_unanswered(&error) => return Err(error),
+            Err(_) => {}
+        }
     }
     Ok(if is_any_down { EXIT_DEGRADED } else { 0 })
 }
@@ -189,11 +191,7 @@ pub(super) fn show_upstreams(list: &ListPage<UpstreamItem>) -> Vec<String> {
     let rows = list.items.iter().map(|upstream| {
         let time = upstream.round_trip_ms;
         [
-            if upstream.backup {
-                format!("{} (backup)", upstream.address)
-            } else {
-                upstream.address.clone()
-            },
+            describe_address(upstream),
             match (upstream.queries, upstream.failures, time) {
                 (0, 0, None) => "unused".to_owned(),
                 _ => upstream.state.clone(),
@@ -207,4 +205,14 @@ pub(super) fn show_upstreams(list: &ListPage<UpstreamItem>) -> Vec<String> {
     });
     let rows: Vec<[String; 4]> = std::iter::once(head).chain(rows).collect();
     table(&rows)
+}
+
+fn describe_address(upstream: &UpstreamItem) -> String {
+    let address = &upstream.address;
+    match &upstream.zones[..] {
+        [zone] => format!("{address} (only {zone})"),
+        [zone, ..] => format!("{address} (only {zone}, ...)"),
+        [] if upstream.backup => format!("{address} (backup)"),
+        [] => address.clone(),
+    }
 }

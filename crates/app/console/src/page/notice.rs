@@ -1,5 +1,7 @@
 //! The result of a form, as the next page shows it.
 
+use portolan_inspection::text::capitalize;
+
 /// The result of a form.
 #[derive(Clone, Debug, Default)]
 pub struct Notice {
@@ -26,6 +28,15 @@ impl Notice {
         Self {
             text,
             ..Self::default()
+        }
+    }
+
+    /// Creates the notice of a change that was refused, from the message of its error.
+    pub fn refusal(message: &str) -> Self {
+        Self {
+            text: format!("{}.", capitalize(message.trim_end_matches('.'))),
+            is_problem: true,
+            undo: None,
         }
     }
 }

@@ -154,7 +154,7 @@ pub async fn clients_page(console: &Console, request: &AdminRequest) -> AdminRes
 
 /// Returns whether a device has no name, and no upstream is asked for it.
 fn router_could_name_any(console: &Console, devices: &[Device]) -> bool {
-    if !console.view.upstreams.lack_router() {
+    if !console.view.upstreams.can_offer_router() {
         return false;
     }
     let config = console.view.active_config.load();

@@ -6,7 +6,6 @@ use portolan_admin::error::RequestError;
 use portolan_admin::fields::Fields;
 use portolan_admin::handler::{handler, respond};
 use portolan_admin::{AdminRequest, AdminResponse, AdminRoute, NamedTokenAccess, RouteMethod};
-use portolan_inspection::text::capitalize;
 use portolan_members::ChangedSetting;
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -160,11 +159,7 @@ async fn submit_token_form(
             AdminResponse::Page(render(&page))
         }
         Err((status, detail)) => {
-            page.frame.notice = Some(Notice {
-                text: format!("{}.", capitalize(detail.trim_end_matches('.'))),
-                is_problem: true,
-                undo: None,
-            });
+            page.frame.notice = Some(Notice::refusal(&detail));
             let html = render(&page);
             AdminResponse::ErrorPage { status, html }
         }

@@ -77,7 +77,7 @@ pub(super) fn upstream_routes(console: &Console) -> [AdminRoute; 6] {
             respond(match result {
                 Ok(UpstreamConfirmation { text, .. }) => Ok(UpstreamChangeReport { text }),
                 Err(UpstreamRefusal::Other(error)) => Err(error),
-                Err(UpstreamRefusal::Tested(cause)) => Err(failure(
+                Err(UpstreamRefusal::TestFailed(cause)) => Err(failure(
                     422,
                     format!(
                         "{cause}. Nothing has changed. To make the change anyway, add --force."
@@ -153,7 +153,7 @@ async fn apply(
 ) -> Result<UpstreamConfirmation, UpstreamRefusal> {
     let ForceParameter { force } = fields.take()?;
     let change = action.read(fields)?;
-    change_upstreams(console, &request.identity.author_name(), change, force).await
+    change_upstreams(console, request, change, force).await
 }
 
 impl UpstreamAction {

@@ -12,7 +12,7 @@ use portolan_household::upstreams::MAX_UPSTREAM_ZONES;
 use portolan_inspection::upstreams::ChosenUpstreams;
 use portolan_members::MEMBER_TRAVEL_TIME;
 use portolan_proto::Name;
-use portolan_state::{MemberIdentity, MemberRequests};
+use portolan_state::{MemberFailureReason, MemberIdentity, MemberRequests};
 use serde::{Deserialize, Serialize};
 
 use super::trial::{self, Candidate, HostFindings, MarkedCandidate};
@@ -47,20 +47,28 @@ pub(crate) fn answer_members(requests: &MemberRequests, upstreams: &Arc<ChosenUp
     });
 }
 
-/// Makes the other members watch for the markers, and returns those that do.
+/// Makes the other members watch for the markers. Returns those that do, and those that
+/// have not replied in time.
 pub(super) async fn ask_to_watch(
     requests: &MemberRequests,
     candidates: &[MarkedCandidate],
-) -> Vec<MemberIdentity> {
+) -> (Vec<MemberIdentity>, Vec<MemberIdentity>) {
     let outcome = requests
         .send(WATCH_TOPIC, &encode(candidates), MEMBER_TRAVEL_TIME)
         .await;
+    let watchers = outcome.replies.into_iter().map(|reply| reply.member);
     // The confirmation names the other members: they are away, or take no settings.
-    outcome
-        .replies
+    let silent = outcome
+        .failures
         .into_iter()
-        .map(|reply| reply.member)
-        .collect()
+        .filter(|failure| {
+            matches!(
+                failure.reason,
+                MemberFailureReason::Timeout | MemberFailureReason::Busy
+            )
+        })
+        .map(|failure| failure.member);
+    (watchers.collect(), silent.collect())
 }
 
 /// Returns the name of each of the `members`, with its findings if they arrive in time.
@@ -87,7 +95,7 @@ pub(super) async fn ask_to_test(
 }
 
 fn watch(upstreams: &ChosenUpstreams, body: &[u8]) -> Result<Vec<u8>, String> {
-    if !upstreams.are_asked_for() {
+    if !upstreams.are_enabled() {
         return Err("it takes no upstreams from the settings".to_owned());
     }
     for marked in decode(body)? {
@@ -110,17 +118,14 @@ async fn test(upstreams: &ChosenUpstreams, body: &[u8]) -> Result<Vec<u8>, Strin
 fn encode(candidates: &[MarkedCandidate]) -> Vec<u8> {
     let sent: Vec<_> = candidates
         .iter()
-        .map(|MarkedCandidate { candidate, markers }| {
-            let choice = match candidate {
-                Candidate::Chosen(choice) => Some(choice),
+        .map(|MarkedCandidate { candidate, markers }| SentCandidate {
+            zone: candidate.zone().to_string(),
+            servers: match candidate {
+                Candidate::Chosen(choice) => Some(choice.servers.to_stored()),
                 Candidate::Corefile => None,
-            };
-            SentCandidate {
-                zone: candidate.zone().to_string(),
-                servers: choice.map(|choice| choice.servers.to_stored()),
-                router: choice.is_some_and(|choice| choice.is_router),
-                markers: markers.iter().map(Name::to_string).collect(),
-            }
+            },
+            router: candidate.is_router(),
+            markers: markers.iter().map(Name::to_string).collect(),
         })
         .collect();
     // Strings and lists cannot fail to be serialized.

@@ -12,11 +12,11 @@ use portolan_forward::{
 };
 use portolan_host_network::HostInterfaceAddress;
 use portolan_inspection::ServerView;
-use portolan_inspection::text::{display_name, join_abridged};
+use portolan_inspection::text::display_name;
 use portolan_proto::{Name, Qname, Rtype};
 
-use super::UpstreamChange;
 use super::trial::{self, Candidate};
+use super::{UpstreamChange, listed};
 
 /// The router that a person has named.
 pub(crate) struct RouterRequest {
@@ -40,8 +40,6 @@ const MAX_ASKED_DEVICES: usize = 16;
 
 /// The size of a home's network, for a router in none of this host's own.
 const USUAL_PREFIX_LENGTH: u8 = 24;
-
-const MAX_LISTED_ZONES: usize = 8;
 
 impl RouterRequest {
     /// Parses the fields `address` and `domain`.
@@ -82,7 +80,11 @@ impl RouterRequest {
 
 /// Returns the change that gives the router its zones.
 pub(super) async fn plan(view: &ServerView, router: RouterRequest) -> UpstreamChange {
-    let interfaces = portolan_host_network::interfaces().unwrap_or_default();
+    let interfaces = if view.upstreams.is_in_bridged_container {
+        Vec::new()
+    } else {
+        portolan_host_network::interfaces().unwrap_or_default()
+    };
     let networks = home_networks(&interfaces, router.address);
     let is_local = AllowedClients::local(view.upstreams.neighbors.clone()).contains(router.address);
     let domain = match &router.domain {
@@ -99,9 +101,7 @@ pub(super) async fn plan(view: &ServerView, router: RouterRequest) -> UpstreamCh
     zones.extend(networks.into_iter().map(UpstreamZone::Range));
 
     let server = &router.server;
-    let phrases: Vec<_> = zones.iter().map(UpstreamZone::phrase).collect();
-    let phrases = join_abridged(&phrases, MAX_LISTED_ZONES);
-    let summary = format!("The router {server} is now asked for {phrases}.");
+    let summary = format!("The router {server} is now asked for {}.", listed(&zones));
     UpstreamChange {
         summary: match domain.advice() {
             Some(advice) => format!("{summary} {advice}"),
@@ -206,7 +206,7 @@ impl RouterDomain {
                 display_name(domain)
             )),
             Self::Unknown => Some(
-                "It has named no domain. If it has one, repeat this and give the domain (--domain)."
+                "Its domain is not known. If it has one, repeat this and give the domain (--domain)."
                     .to_owned(),
             ),
         }

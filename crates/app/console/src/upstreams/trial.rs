@@ -1,6 +1,6 @@
 //! Tests the servers of a change on every host, and decides whether the change may be made.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::join_all;
 use portolan_config::ValidatedConfig;
@@ -37,12 +37,14 @@ pub(super) struct MarkedCandidate {
 pub(super) struct HostFindings {
     /// Whether the host would get no answers.
     pub(super) is_cut_off: bool,
-    /// A clause for each server that does not work.
-    pub(super) failures: BTreeSet<String>,
+    /// The servers that do not work, by their symptom.
+    pub(super) failures: BTreeMap<String, BTreeSet<String>>,
     /// The names that have come back to the host, as in "names in lan".
     pub(super) looping: BTreeSet<String>,
     /// The clauses that say why the change, or a part of it, has no effect on the host.
     pub(super) overrides: BTreeSet<String>,
+    /// Whether any part of the change has an effect on the host.
+    pub(super) is_affected: bool,
 }
 
 /// The result of the tests on all hosts.
@@ -68,15 +70,17 @@ pub(super) async fn run(
     }
     let marked = mark(candidates.iter().cloned());
     let requests = &console.members.requests;
-    let watchers = members::ask_to_watch(requests, &marked).await;
+    let (watchers, silent) = members::ask_to_watch(requests, &marked).await;
     let own = test_here(&console.view.upstreams, &marked).await;
 
+    let mut others: Vec<_> = silent
+        .into_iter()
+        .map(|member| (member.name, None))
+        .collect();
     let is_refused = !is_forced && (own.is_cut_off || !own.looping.is_empty());
-    let others = if is_refused {
-        Vec::new()
-    } else {
-        members::ask_to_test(requests, &watchers, &marked).await
-    };
+    if !is_refused {
+        others.extend(members::ask_to_test(requests, &watchers, &marked).await);
+    }
     judge(&own, &others)
 }
 
@@ -84,7 +88,7 @@ pub(super) async fn run(
 pub(super) fn mark(candidates: impl Iterator<Item = Candidate>) -> Vec<MarkedCandidate> {
     candidates
         .map(|candidate| MarkedCandidate {
-            markers: UpstreamTrial::unknown_names(candidate.zone()),
+            markers: UpstreamTrial::markers(candidate.zone()),
             candidate,
         })
         .collect()
@@ -108,29 +112,57 @@ pub(super) async fn test_here(
         looping: finish_watching(upstreams, candidates),
         ..HostFindings::default()
     };
-    let mut do_work = Vec::new();
+    let mut results_work = Vec::new();
     for (MarkedCandidate { candidate, .. }, result) in candidates.iter().zip(results) {
         let zone = candidate.zone();
         let cause = upstreams.override_of(zone);
+        findings.is_affected |= cause.is_none();
         findings
             .overrides
             .extend(cause.map(|cause| override_reason(&cause, zone)));
         match result {
-            Some(Ok(verdicts)) => do_work.push(findings.add(candidate, &verdicts)),
+            Some(Ok(verdicts)) => {
+                findings.record_failures(&verdicts);
+                results_work.push(gives_answers(candidate, &verdicts));
+            }
             Some(Err(error)) => {
-                findings.failures.insert(error.to_string());
-                do_work.push(false);
+                let symptom = format!("cannot be set up ({error})");
+                findings
+                    .failures
+                    .insert(symptom, ["a server".to_owned()].into());
+                results_work.push(false);
             }
             None => {}
         }
     }
 
     // Several candidates are the zones of one router, which need not know names in each.
-    findings.is_cut_off = !do_work.is_empty() && !do_work.contains(&true);
-    if do_work.len() > 1 && !findings.is_cut_off {
+    findings.is_cut_off = !results_work.is_empty() && !results_work.contains(&true);
+    if !findings.is_cut_off && candidates.iter().all(|marked| marked.candidate.is_router()) {
         findings.failures.clear();
     }
     findings
+}
+
+/// Returns whether a host would get answers from a candidate whose servers have these `verdicts`.
+fn gives_answers(candidate: &Candidate, verdicts: &[ServerVerdict]) -> bool {
+    let mut outcomes = verdicts
+        .iter()
+        .filter(|verdict| !verdict.is_backup)
+        .map(|verdict| &verdict.outcome);
+    // Clients take such denials as final, whatever the other servers know.
+    if outcomes
+        .clone()
+        .any(|outcome| *outcome == TrialOutcome::DeniesAll)
+    {
+        return false;
+    }
+    outcomes.any(|outcome| match outcome {
+        TrialOutcome::Answers => true,
+        // A router without an upstream refuses the names that it does not know.
+        TrialOutcome::Declines(_) => candidate.is_router(),
+        TrialOutcome::DeniesAll | TrialOutcome::Fails(_) => false,
+    })
 }
 
 /// Returns the words for the zones whose markers have reached this host, and would go round.
@@ -190,10 +222,10 @@ fn judge(own: &HostFindings, others: &[(String, Option<HostFindings>)]) -> Trial
         notes: Vec::new(),
     };
     if own.is_cut_off {
-        let cause = format!("this host gets no answers: {}", listed(&own.failures));
+        let cause = format!("this host gets no answers: {}", own.describe_failures());
         report.objection.get_or_insert(cause);
     } else if !own.failures.is_empty() {
-        let failures = listed(&own.failures);
+        let failures = own.describe_failures();
         report
             .notes
             .push(format!("Not all servers work: {failures}."));
@@ -209,8 +241,8 @@ fn judge(own: &HostFindings, others: &[(String, Option<HostFindings>)]) -> Trial
         };
         report.objection = report.objection.or_else(|| findings.describe_loop(name));
         report.notes.extend(findings.describe_overrides(name));
-        if findings.is_cut_off && findings.overrides.is_empty() {
-            let failures = listed(&findings.failures);
+        if findings.is_cut_off && findings.is_affected {
+            let failures = findings.describe_failures();
             report.notes.push(format!(
                 "The member {name} cannot reach these servers, and gets no answers: {failures}."
             ));
@@ -226,35 +258,36 @@ impl Candidate {
             Self::Corefile => &UpstreamZone::Public,
         }
     }
+
+    pub(super) fn is_router(&self) -> bool {
+        matches!(self, Self::Chosen(choice) if choice.is_router)
+    }
 }
 
 impl HostFindings {
-    /// Adds the servers of a candidate that fail, and returns whether the host would get answers from it.
-    fn add(&mut self, candidate: &Candidate, verdicts: &[ServerVerdict]) -> bool {
-        // A router without an upstream refuses the names that it does not know.
-        let is_router = matches!(candidate, Candidate::Chosen(choice) if choice.is_router);
-        let mut has_answers = false;
-        let mut has_denials = false;
+    fn record_failures(&mut self, verdicts: &[ServerVerdict]) {
         for verdict in verdicts {
-            let symptom = match &verdict.outcome {
-                TrialOutcome::Answers => None,
-                TrialOutcome::Declines(_) if is_router => None,
-                TrialOutcome::Declines(rcode) => Some(format!("answers {rcode}")),
-                TrialOutcome::DeniesAll => {
-                    Some("has no address for example.com or a.root-servers.net".to_owned())
-                }
-                TrialOutcome::Fails(failure) => Some(failure.clone()),
-            };
-            if !verdict.is_backup {
-                has_answers |= symptom.is_none();
-                // Clients take its denials as final, whatever the other servers know.
-                has_denials |= verdict.outcome == TrialOutcome::DeniesAll;
+            if verdict.outcome != TrialOutcome::Answers {
+                let servers = self
+                    .failures
+                    .entry(verdict.outcome.to_string())
+                    .or_default();
+                servers.insert(verdict.server.to_string());
             }
-            let server = &verdict.server;
-            self.failures
-                .extend(symptom.map(|symptom| format!("{server} {symptom}")));
         }
-        has_answers && !has_denials
+    }
+
+    fn describe_failures(&self) -> String {
+        let clauses: Vec<_> = self
+            .failures
+            .iter()
+            .take(MAX_LISTED)
+            .map(|(symptom, servers)| match servers.len() {
+                1 => format!("{} {symptom}", listed(servers)),
+                _ => format!("each of {} {symptom}", listed(servers)),
+            })
+            .collect();
+        clauses.join("; ")
     }
 
     fn describe_loop(&self, host: &str) -> Option<String> {
@@ -296,7 +329,7 @@ mod tests {
                 outcome: outcome.clone(),
             })
             .collect();
-        HostFindings::default().add(&Candidate::Corefile, &verdicts)
+        gives_answers(&Candidate::Corefile, &verdicts)
     }
 
     #[test]
@@ -312,7 +345,8 @@ mod tests {
     fn another_member_refuses_a_change_only_for_a_loop() {
         let cut_off = HostFindings {
             is_cut_off: true,
-            failures: ["192.0.2.1 times out".to_owned()].into(),
+            is_affected: true,
+            failures: [("times out".to_owned(), ["192.0.2.1".to_owned()].into())].into(),
             ..HostFindings::default()
         };
         let mut others = vec![("b".to_owned(), Some(cut_off)), ("c".to_owned(), None)];

@@ -233,3 +233,48 @@ fn reuse_or_create_cache(
     }
     cache
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the zones of the directives that differ between two lists, each of which is given by its zones.
+    fn changed(before: &str, after: &str) -> Option<String> {
+        let [before, after] = [before, after].map(|zones| CacheIdentity {
+            zones: Arc::default(),
+            view: String::new(),
+            directive: forward::CacheConfig::default(),
+            forwards: zones
+                .split_whitespace()
+                .map(|zone| forward::ForwardConfig {
+                    from: zone.parse().unwrap(),
+                    ..forward::ForwardConfig::default()
+                })
+                .collect(),
+        });
+        let changed = after.changed_forwards(&before)?;
+        Some(
+            changed
+                .iter()
+                .map(|forward| forward.from.to_string())
+                .collect(),
+        )
+    }
+
+    #[test]
+    fn only_added_and_removed_directives_outdate_answers() {
+        assert_eq!(changed("a b c .", "x a c y .").as_deref(), Some("x.y.b."));
+    }
+
+    #[test]
+    fn directives_in_another_order_outdate_all_answers() {
+        assert_eq!(changed("x.a a .", "a x.a ."), None);
+    }
+
+    #[test]
+    fn a_long_list_is_compared_only_if_a_short_part_of_it_has_changed() {
+        let list: String = (0..1_000).map(|number| format!("z{number} ")).collect();
+        assert_eq!(changed(&list, &format!("{list} a")).as_deref(), Some("a."));
+        assert_eq!(changed(&list, &format!("a {list} b")), None);
+    }
+}

@@ -32,7 +32,7 @@ impl Supervisor {
         self.look_for_corefile();
         self.check_mount();
         self.check_configuration_file().await;
-        Box::pin(self.follow_upstreams()).await;
+        Box::pin(self.inspect_upstreams()).await;
         (start.elapsed() * IDLE_FACTOR).clamp(MIN_INTERVAL, MAX_INTERVAL)
     }
 

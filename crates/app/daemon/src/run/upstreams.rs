@@ -7,7 +7,6 @@ use portolan_forward::{ForwardStanza, StanzaBuildError, UpstreamChoice, stanza_f
 use portolan_household::upstreams::KnownUpstreams;
 use portolan_inspection::upstreams::AppliedUpstreams;
 use portolan_problems::{Problem, ProblemKind};
-use portolan_runtime::clock::now;
 use portolan_state::{RecoveryFile, SettingsSnapshot};
 use tokio::sync::watch;
 
@@ -34,7 +33,7 @@ pub(super) struct UpstreamFollower {
 pub(super) struct UpstreamPlan {
     /// The choices in the settings.
     wanted: Vec<UpstreamChoice>,
-    /// The same, with the active one in place of each that this host cannot run.
+    /// The same, but each that this host cannot run is replaced by the active one, or left out.
     usable: Vec<UpstreamChoice>,
     /// The reason why one cannot run.
     failure: Option<String>,
@@ -67,17 +66,32 @@ impl UpstreamPlan {
 }
 
 impl Supervisor {
-    /// Applies the choices if they have changed, or if this host could not run them so far.
+    /// Applies the choices if they have changed.
     pub(super) async fn follow_upstreams(&mut self) {
         let applied = self.services.upstreams.applied();
         let Some(config) = applied.config else {
             return;
         };
-        if applied.failure.is_some() || applied.choices != self.services.upstreams.choices() {
+        if applied.choices != self.services.upstreams.choices() {
             self.change_upstreams(config).await;
         }
         self.store_known_upstreams().await;
         self.report_remembered_upstreams();
+    }
+
+    /// Tries again to apply the choices that this host could not run, and updates their problems.
+    pub(super) async fn inspect_upstreams(&mut self) {
+        match self.services.upstreams.applied() {
+            AppliedUpstreams {
+                config: Some(config),
+                failure: Some(_),
+                ..
+            } => self.change_upstreams(config).await,
+            AppliedUpstreams {
+                config: Some(_), ..
+            } => self.report_remembered_upstreams(),
+            AppliedUpstreams { config: None, .. } => {}
+        }
     }
 
     /// Decides with which choices `config` is built.
@@ -102,18 +116,22 @@ impl Supervisor {
             };
             let active = &self.upstreams.active;
             let previous = active.iter().find(|active| active.zone == choice.zone);
-            plan.usable.extend(previous.cloned());
+            if let Some(previous) = previous
+                && self.check_choice(config, previous).await.is_ok()
+            {
+                plan.usable.push(previous.clone());
+            }
             plan.failure = Some(format!("for {}, {error}", choice.zone.phrase()));
         }
         plan
     }
 
     /// Records that `config` has become active with the choices of `plan`.
-    pub(super) async fn note_upstreams(&mut self, config: &ValidatedConfig, plan: UpstreamPlan) {
+    pub(super) async fn note_upstreams(&mut self, config: &ValidatedConfig, plan: &UpstreamPlan) {
         let config = config
             .takes_upstream_settings()
             .then(|| Arc::new(config.clone()));
-        self.upstreams.active = plan.usable;
+        self.upstreams.active.clone_from(&plan.usable);
         if config.is_some() {
             self.store_known_upstreams().await;
         } else {
@@ -121,15 +139,15 @@ impl Supervisor {
         }
         self.publish_upstreams(AppliedUpstreams {
             config,
-            choices: plan.wanted,
-            failure: plan.failure,
+            choices: plan.wanted.clone(),
+            failure: plan.failure.clone(),
         });
     }
 
     async fn change_upstreams(&mut self, config: Arc<ValidatedConfig>) {
         let mut plan = self.plan_upstreams(&config).await;
         if plan.usable != self.upstreams.active {
-            match Box::pin(self.install(&config, START_LOAD_TIMEOUT)).await {
+            match Box::pin(self.install_with(&config, &plan, START_LOAD_TIMEOUT)).await {
                 Ok(_zones) => {
                     return tracing::info!(plugin = "forward", "the upstreams have changed");
                 }
@@ -197,11 +215,9 @@ impl Supervisor {
     }
 
     fn report_remembered_upstreams(&self) {
-        let settings = &self.services.settings;
-        let known = self.services.upstreams.known();
         // A member that has lost its file is about to get the settings from the others.
         let is_remembered =
-            !settings.is_incomplete() && known.differs_from(&settings.snapshot(), now());
+            !self.services.settings.is_incomplete() && self.services.upstreams.are_remembered();
         self.problems
             .replace(REMEMBERED, is_remembered.then(remembered));
     }

@@ -8,6 +8,9 @@ use portolan_proto::Name;
 use super::StatusCollector;
 use crate::active::ActiveConfigSnapshot;
 use crate::items::UpstreamItem;
+use crate::text::display_name;
+
+const MAX_LISTED_ZONES: usize = 8;
 
 impl StatusCollector {
     /// Returns the upstreams of all server blocks.
@@ -16,12 +19,20 @@ impl StatusCollector {
         // Of several series with one address, the first counts.
         let sent: HashMap<_, _> = sent.iter().rev().map(|(to, count)| (to, *count)).collect();
         let layout = self.view.active_config.load();
+        let zones = zones_by_upstream(&layout);
         upstreams(&layout)
             .into_iter()
             .map(|(upstream, written)| UpstreamItem {
                 queries: sent.get(&upstream.address).copied().unwrap_or(0),
                 via: upstream.via.as_str().to_owned(),
                 backup: upstream.is_backup,
+                zones: zones
+                    .get(&upstream.address)
+                    .into_iter()
+                    .flatten()
+                    .take(MAX_LISTED_ZONES)
+                    .map(|zone| display_name(zone))
+                    .collect(),
                 written,
                 state: upstream.state.to_owned(),
                 round_trip_ms: upstream.round_trip.map(|time| {

@@ -38,14 +38,15 @@ impl ChosenUpstreams {
     pub fn list(&self) -> UpstreamSettingList {
         let choices = self.choices();
         UpstreamSettingList {
-            enabled: self.are_asked_for(),
+            enabled: self.are_enabled(),
             items: choices.iter().map(|choice| self.item(choice)).collect(),
             variable: self.override_of(&UpstreamZone::Public) == Some(ChoiceOverride::Variable),
             gateway: self.gateway().map(|gateway| gateway.to_string()),
         }
     }
 
-    fn item(&self, choice: &UpstreamChoice) -> UpstreamSettingItem {
+    /// Describes one setting.
+    pub fn item(&self, choice: &UpstreamChoice) -> UpstreamSettingItem {
         let reason = self
             .override_of(&choice.zone)
             .map(|cause| override_reason(&cause, &choice.zone));

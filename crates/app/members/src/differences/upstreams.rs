@@ -1,7 +1,5 @@
 //! Finds the members that send the same names to different upstreams.
 
-use std::net::{IpAddr, SocketAddr};
-
 use portolan_inspection::text::join_abridged;
 use portolan_problems::{Problem, ProblemKind};
 
@@ -13,7 +11,7 @@ pub(super) const SERVERS_DIFFER: ProblemKind = ProblemKind::info("member_upstrea
 const MAX_NAMED_SERVERS: usize = 4;
 
 /// Returns whether `has` applies upstreams from the settings, and `lacks` takes none from there.
-pub(super) fn ignores_settings_of(has: ComparedMember<'_>, lacks: ComparedMember<'_>) -> bool {
+fn ignores_settings_of(has: ComparedMember<'_>, lacks: ComparedMember<'_>) -> bool {
     let applying = &has.facts.upstreams;
     applying.takes_settings && applying.has_settings && !lacks.facts.upstreams.takes_settings
 }
@@ -83,17 +81,14 @@ pub(super) fn other_public_servers(
 
 /// Returns whether `member` gets its public answers from `other`.
 fn forwards_to(member: ComparedMember<'_>, other: ComparedMember<'_>) -> bool {
-    let address_of = |server: &String| {
-        let with_port = server.parse::<SocketAddr>().map(|address| address.ip());
-        with_port.or_else(|_| server.parse::<IpAddr>()).ok()
+    let Some(address) = other.facts.address.filter(|address| !address.is_loopback()) else {
+        return false;
     };
-    member
-        .facts
-        .upstreams
-        .public
-        .iter()
-        .filter_map(address_of)
-        .any(|address| !address.is_loopback() && other.facts.address == Some(address))
+    let zones = member.facts.zones.iter().flatten();
+    zones
+        .filter(|report| report.zone == ".")
+        .flat_map(|report| report.upstreams.iter().flatten())
+        .any(|upstream| upstream.ip() == address)
 }
 
 fn describe(member: ComparedMember<'_>) -> String {

@@ -23,7 +23,7 @@ pub enum ChoiceOverride {
 
 /// The domains of the usual time servers. A host must resolve them while its clock is wrong, when
 /// TLS and DNSSEC validation fail.
-const TIME_SERVERS: [&str; 6] = [
+pub const TIME_SERVERS: [&str; 6] = [
     "pool.ntp.org",
     "ntp.ubuntu.com",
     "ntp-bootstrap.ubuntu.com",
@@ -132,21 +132,31 @@ fn replace_public_servers(lines: &mut Vec<Located<ForwardConfig>>, servers: &Ser
         lines[index].value = with_servers(lines[index].value.clone(), servers);
     }
 
-    // With `next`, other names would reach the unencrypted address too.
     let Some(fallback) = fallback else {
         return;
     };
+    // With `next`, other names would reach the unencrypted address too.
     if lines[first].may_fall_through() {
         return;
     }
     let second = match later.first() {
-        Some(&second) => second,
-        None => {
+        Some(&second) if is_time_server_line(&lines[second], &lines[first]) => second,
+        _ => {
             add_time_server_line(lines, first);
             first + 1
         }
     };
     append_upstream(&mut lines[second], fallback);
+}
+
+/// Returns whether `first` leaves the time servers to `second`, and that asks its last upstream last.
+fn is_time_server_line(second: &ForwardConfig, first: &ForwardConfig) -> bool {
+    second.policy == UpstreamSelectionPolicy::Sequential
+        && time_servers().any(|name| first.except.contains(&name))
+}
+
+fn time_servers() -> impl Iterator<Item = Name> {
+    TIME_SERVERS.iter().flat_map(|name| name.parse())
 }
 
 /// Makes the directive at `index` leave the time servers to a copy of itself that asks its upstreams in order.
@@ -156,8 +166,7 @@ fn add_time_server_line(lines: &mut Vec<Located<ForwardConfig>>, index: usize) {
     copy.failover = vec![Rcode::SERVFAIL, Rcode::REFUSED];
     copy.failover_none = false;
 
-    let time_servers = TIME_SERVERS.iter().filter_map(|name| name.parse().ok());
-    lines[index].except.extend(time_servers);
+    lines[index].except.extend(time_servers());
     lines.insert(index + 1, copy);
 }
 
@@ -339,13 +348,25 @@ mod tests {
     #[test]
     fn the_line_for_time_servers_keeps_none_of_the_replaced_providers() {
         let mut written = [line(".", "quad9"), line(".", "quad9 9.9.9.9")];
-        written[0].except = vec!["ntp.example.org".parse().unwrap()];
+        written[0].except = ["pool.ntp.org", "ntp.example.org"]
+            .map(|name| name.parse().unwrap())
+            .into();
+        written[1].policy = UpstreamSelectionPolicy::Sequential;
         let lines = applied(&written, &[(".", "google")]);
         assert_eq!(lines.len(), 2);
         assert_eq!(
             servers_for(&lines, "ntp.example.org"),
             "tls://8.8.8.8%dns.google tls://8.8.4.4%dns.google 8.8.8.8"
         );
+    }
+
+    #[test]
+    fn a_second_line_for_other_names_gets_no_unencrypted_address() {
+        let mut written = [line(".", "192.0.2.1"), line(".", "192.0.2.2")];
+        written[0].except = vec!["corp.example.org".parse().unwrap()];
+        let lines = applied(&written, &[(".", "google")]);
+        assert!(servers_for(&lines, "corp.example.org").ends_with("%dns.google"));
+        assert!(servers_for(&lines, "pool.ntp.org").ends_with(" 8.8.8.8"));
     }
 
     #[test]

@@ -2,26 +2,30 @@
 //!
 //! The servers on trial are no upstreams yet, so such a query does not go round. It only shows that it would.
 
-use std::collections::HashMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use portolan_proto::{Name, Qname};
 use portolan_runtime::clock::now;
 
-/// The names of running trials, on this member or on another, and whether each has arrived here.
+/// The markers of running trials, on this member or on another, and whether each has arrived here.
 #[derive(Debug, Default)]
 pub struct LoopWatch {
-    /// Whether `names` has entries. It is usually empty, and then its lock is not taken.
+    /// Whether `names` has entries. It is usually empty, and then queries do not load it.
     is_watching: AtomicBool,
-    names: Mutex<HashMap<Name, WatchedName>>,
+    names: ArcSwap<Vec<Arc<WatchedName>>>,
+    /// Held while the two fields above are changed.
+    writer: Mutex<()>,
 }
 
 #[derive(Debug)]
 struct WatchedName {
+    name: Name,
     until: Instant,
-    has_arrived: bool,
+    has_arrived: AtomicBool,
 }
 
 /// The time after which a name is forgotten if nobody has asked for the result. It outlasts a trial.
@@ -32,24 +36,31 @@ const MAX_NAMES: usize = 256;
 impl LoopWatch {
     /// Starts to watch for queries with these names.
     pub fn watch(&self, names: &[Name]) {
-        self.with_names(|watched| {
-            let until = now() + WATCH_TIME;
-            for name in names.iter().take(MAX_NAMES.saturating_sub(watched.len())) {
-                let has_arrived = false;
-                watched.insert(name.clone(), WatchedName { until, has_arrived });
-            }
-        });
+        let _writer = self.writer.lock();
+        let mut watched = self.unexpired();
+        let until = now() + WATCH_TIME;
+        watched.extend(names.iter().map(|name| {
+            Arc::new(WatchedName {
+                name: name.clone(),
+                until,
+                has_arrived: AtomicBool::new(false),
+            })
+        }));
+        watched.truncate(MAX_NAMES);
+        self.store(watched);
     }
 
     /// Stops watching for `names`, and returns whether any of them has arrived.
     pub fn finish(&self, names: &[Name]) -> bool {
-        self.with_names(|watched| {
-            let mut has_arrived = false;
-            for name in names {
-                has_arrived |= watched.remove(name).is_some_and(|name| name.has_arrived);
-            }
-            has_arrived
-        })
+        let _writer = self.writer.lock();
+        let (finished, others): (Vec<_>, _) = self
+            .unexpired()
+            .into_iter()
+            .partition(|watched| names.contains(&watched.name));
+        self.store(others);
+        finished
+            .iter()
+            .any(|watched| watched.has_arrived.load(Ordering::Relaxed))
     }
 
     /// Records a query that has missed the cache.
@@ -62,21 +73,31 @@ impl LoopWatch {
 
     #[cold]
     fn note_while_watching(&self, qname: &Qname) {
-        self.with_names(|watched| {
-            if let Some(name) = watched.get_mut(&qname.to_name()) {
-                name.has_arrived = true;
+        let names = self.names.load();
+        for watched in names.iter() {
+            if watched.name.as_wire() == qname.as_wire() {
+                watched.has_arrived.store(true, Ordering::Relaxed);
             }
-        });
+        }
+
+        // Nobody asks a member for its result after a change has been refused.
+        let is_abandoned = names.last().is_some_and(|latest| now() >= latest.until);
+        if is_abandoned && let Some(_writer) = self.writer.try_lock() {
+            self.store(self.unexpired());
+        }
     }
 
-    fn with_names<R>(&self, change: impl FnOnce(&mut HashMap<Name, WatchedName>) -> R) -> R {
-        let mut watched = self.names.lock();
+    fn unexpired(&self) -> Vec<Arc<WatchedName>> {
         let now = now();
-        watched.retain(|_, name| now < name.until);
-        let result = change(&mut watched);
-        self.is_watching
-            .store(!watched.is_empty(), Ordering::Release);
-        result
+        let mut names = Vec::clone(&self.names.load());
+        names.retain(|watched| now < watched.until);
+        names
+    }
+
+    fn store(&self, names: Vec<Arc<WatchedName>>) {
+        let is_watching = !names.is_empty();
+        self.names.store(Arc::new(names));
+        self.is_watching.store(is_watching, Ordering::Release);
     }
 }
 

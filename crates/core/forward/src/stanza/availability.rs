@@ -8,7 +8,7 @@ use super::ForwardStanza;
 use crate::upstream::Upstream;
 use crate::upstream::error::ExchangeErrorKind;
 use crate::upstream::health::UpstreamCondition;
-use crate::{Resolver, UpstreamConfig, problems};
+use crate::{Resolver, UpstreamConfig, UpstreamOrigin, problems};
 
 impl Resolver {
     /// Returns whether the `forward` directives for all names work, or `None` if there are none.
@@ -67,6 +67,11 @@ impl ForwardStanza {
     /// Returns the zones that the directive forwards, or the first 64 of them.
     pub fn forwarded_zones(&self) -> &[Name] {
         &self.scope
+    }
+
+    /// Returns where the upstreams come from.
+    pub fn origin(&self) -> UpstreamOrigin {
+        self.config.origin
     }
 
     /// Returns the sentence that says how to use other upstreams, unless that takes an edit of the Corefile.

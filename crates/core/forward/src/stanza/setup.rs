@@ -94,9 +94,11 @@ fn origin_of(scope: &DirectiveParseContext<'_>, directive: &RawDirective) -> Ups
 
     // The variable is expanded by now, and may be set although this line does not use it.
     let variable = scope.variable(UPSTREAMS_VARIABLE).unwrap_or_default();
-    let is_used = choice::words(&variable)
-        .next()
-        .is_some_and(|first| directive.arguments.iter().any(|token| token.text == first));
+    let is_used = choice::words(&variable).next().is_some_and(|first| {
+        // A word that was written in the file is not literal, unless it has quotes.
+        let mut expanded = directive.arguments.iter().filter(|token| token.literal);
+        expanded.any(|token| token.text == first)
+    });
     if is_used {
         UpstreamOrigin::Variable
     } else {
@@ -183,7 +185,7 @@ fn parse_argument(text: &str, origin: UpstreamOrigin) -> Result<Vec<UpstreamConf
 /// Returns why a directive with `settings` could not take any servers that are chosen.
 fn obstacle_to_settings(forward: &ForwardConfig) -> Option<&'static str> {
     if !forward.from.is_root() {
-        Some("'settings' belongs into the directive for all names, 'forward .'")
+        Some("'settings' belongs in the directive for all names, 'forward .'")
     } else if forward.tls.server_name.is_some() {
         Some(
             "tls_servername would apply to the servers of the settings too; write tls://ADDRESS%NAME",

@@ -2,6 +2,7 @@
 //!
 //! A trial has its own connections and metrics, raises no problem, and leaves nothing behind.
 
+use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 
@@ -131,14 +132,15 @@ impl UpstreamTrial {
         })
     }
 
-    /// Makes up names in `zone` that no server knows, and that a server therefore passes on if it passes on any.
-    pub fn unknown_names(zone: &UpstreamZone) -> Vec<Name> {
+    /// Makes up names in `zone` that no server knows. One that comes back to this server reveals a loop.
+    pub fn markers(zone: &UpstreamZone) -> Vec<Name> {
         let label = format!("portolan-check-{:08x}", rand::random::<u32>());
         let text = match zone {
             UpstreamZone::Public => format!("{label}.example.com"),
             UpstreamZone::Domain(_) => format!("{label}.{zone}"),
             UpstreamZone::SingleLabel => label,
-            // dnsmasq keeps back only the reverse names that are well-formed. One of two addresses is unused.
+            // dnsmasq keeps back only the reverse names that are well-formed. It knows the name of a device,
+            // so two addresses are tried.
             UpstreamZone::Range(range) => {
                 let random = || Name::reverse(random_address(range.network(), range.hostmask()));
                 return vec![random(), random()];
@@ -147,16 +149,16 @@ impl UpstreamTrial {
         text.parse().into_iter().collect()
     }
 
-    /// Asks all servers for names that show whether they work, and for the [`Self::unknown_names`].
-    pub async fn run(&self, unknown_names: &[Name]) -> Vec<ServerVerdict> {
+    /// Asks all servers for names that show whether they work, and for the [`Self::markers`].
+    pub async fn run(&self, markers: &[Name]) -> Vec<ServerVerdict> {
         let verdicts = self.servers.iter().map(async |server| {
             let outcome = match &server.upstreams {
                 Ok(upstreams) => {
                     let tests = upstreams
                         .iter()
-                        .map(|upstream| self.test(upstream, unknown_names));
+                        .map(|upstream| self.test(upstream, markers));
                     let outcomes = join_all(tests).await;
-                    outcomes.into_iter().min().unwrap_or(TrialOutcome::Answers)
+                    best(outcomes)
                 }
                 Err(reason) => TrialOutcome::Fails(reason.clone()),
             };
@@ -181,8 +183,8 @@ impl UpstreamTrial {
             .rdata_name()
     }
 
-    async fn test(&self, upstream: &Upstream, unknown_names: &[Name]) -> TrialOutcome {
-        let for_unknown = join_all(unknown_names.iter().map(|name| {
+    async fn test(&self, upstream: &Upstream, markers: &[Name]) -> TrialOutcome {
+        let for_unknown = join_all(markers.iter().map(|name| {
             let qtype = if is_reverse(name.as_wire()) {
                 Rtype::PTR
             } else {
@@ -191,20 +193,47 @@ impl UpstreamTrial {
             ask(upstream, name, qtype)
         }));
 
-        let outcomes: Vec<_> = if self.zone.is_root() {
+        if self.zone.is_root() {
             let hosts: Vec<Name> = KNOWN_HOSTS.iter().flat_map(|host| host.parse()).collect();
             let for_hosts = join_all(hosts.iter().map(|host| ask(upstream, host, Rtype::A)));
             let (responses, _) = tokio::join!(for_hosts, for_unknown);
-            responses.into_iter().map(judge_known_host).collect()
+            for_all_hosts(responses.into_iter().map(judge_known_host).collect())
         } else {
             // The zone for the names without a dot has no apex to ask for.
             let has_apex = !crate::single_label::is_zone(&self.zone);
             let apex = has_apex.then(|| ask(upstream, &self.zone, Rtype::SOA));
             let (for_apex, responses) = tokio::join!(join_all(apex), for_unknown);
-            for_apex.into_iter().chain(responses).map(judge).collect()
-        };
-        outcomes.into_iter().min().unwrap_or(TrialOutcome::Answers)
+            best(for_apex.into_iter().chain(responses).map(judge))
+        }
     }
+}
+
+/// Writes a predicate, such as `answers REFUSED`.
+impl fmt::Display for TrialOutcome {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Answers => f.write_str("answers"),
+            Self::DeniesAll => write!(f, "has no address for {}", KNOWN_HOSTS.join(" or ")),
+            Self::Declines(rcode) => write!(f, "answers {rcode}"),
+            Self::Fails(failure) => f.write_str(failure),
+        }
+    }
+}
+
+fn best(outcomes: impl IntoIterator<Item = TrialOutcome>) -> TrialOutcome {
+    let best = outcomes.into_iter().min();
+    best.unwrap_or_else(|| TrialOutcome::Fails("cannot be asked".to_owned()))
+}
+
+/// Combines the outcomes for the known hosts. A server denies all names only if it has denied each of them.
+fn for_all_hosts(mut outcomes: Vec<TrialOutcome>) -> TrialOutcome {
+    if outcomes
+        .iter()
+        .any(|outcome| *outcome != TrialOutcome::DeniesAll)
+    {
+        outcomes.retain(|outcome| *outcome != TrialOutcome::DeniesAll);
+    }
+    best(outcomes)
 }
 
 fn upstreams_of(
@@ -260,5 +289,30 @@ fn random_address(network: IpAddr, host_mask: IpAddr) -> IpAddr {
             (network | (mask & Ipv6Addr::from_bits(rand::random()))).into()
         }
         _ => network,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_denial_does_not_make_a_server_deny_all_names() {
+        let timeout = TrialOutcome::Fails("times out".to_owned());
+        for other in [TrialOutcome::Answers, timeout, TrialOutcome::DeniesAll] {
+            let outcomes = vec![TrialOutcome::DeniesAll, other.clone()];
+            assert_eq!(for_all_hosts(outcomes), other);
+        }
+    }
+
+    #[test]
+    fn the_markers_of_a_range_are_reverse_names_of_its_addresses() {
+        for (range, label_count) in [("10.0.4.0/22", 6), ("fd00:1::/64", 34)] {
+            let zone: UpstreamZone = range.parse().unwrap();
+            for marker in UpstreamTrial::markers(&zone) {
+                assert_eq!(marker.label_count(), label_count);
+                assert!(zone.names().iter().any(|name| marker.is_within(name)));
+            }
+        }
     }
 }

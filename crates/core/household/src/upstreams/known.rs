@@ -92,3 +92,63 @@ fn readable_entries(
 fn parse(zone: &str, value: &str) -> Option<UpstreamChoice> {
     super::parse(zone, value, &mut SkippedPart::default()).ok()
 }
+
+#[cfg(test)]
+mod tests {
+    use portolan_runtime::clock::now;
+
+    use super::*;
+    use crate::Edit;
+    use crate::testing::Member;
+
+    const KEY: &str = "upstreams/.";
+
+    fn servers_after(known: &mut KnownUpstreams, settings: &SettingsSnapshot) -> String {
+        known.update(settings, now());
+        known
+            .choices()
+            .iter()
+            .map(|choice| choice.servers.to_string())
+            .collect()
+    }
+
+    #[tokio::test]
+    async fn settings_that_are_older_or_empty_bring_no_replaced_server_back() {
+        let member = Member::new("a").await;
+        let empty = member.snapshot();
+        member.set(&[(KEY, r#"{"servers":["google"]}"#)]).await;
+        let older = member.snapshot();
+        member.set(&[(KEY, r#"{"servers":["quad9"]}"#)]).await;
+
+        let mut known = KnownUpstreams::default();
+        assert_eq!(servers_after(&mut known, &member.snapshot()), "quad9");
+        assert!(!known.differs_from(&member.snapshot(), now()));
+        for settings in [&empty, &older] {
+            assert_eq!(servers_after(&mut known, settings), "quad9");
+            assert!(known.differs_from(settings, now()));
+        }
+
+        member.store(vec![Edit::delete(KEY.to_owned())]).await;
+        assert_eq!(servers_after(&mut known, &member.snapshot()), "");
+        assert_eq!(servers_after(&mut known, &older), "");
+
+        known.forget(&UpstreamZone::Public);
+        assert_eq!(servers_after(&mut known, &older), "google");
+    }
+
+    #[tokio::test]
+    async fn a_value_of_a_later_release_leaves_the_last_readable_one_in_effect() {
+        let member = Member::new("a").await;
+        let mut known = KnownUpstreams::default();
+        member
+            .set(&[(KEY, r#"{"servers":["quad9"],"new":1}"#)])
+            .await;
+        assert_eq!(servers_after(&mut known, &member.snapshot()), "quad9");
+
+        member
+            .set(&[(KEY, r#"{"servers":["quic://192.0.2.1"]}"#)])
+            .await;
+        assert_eq!(servers_after(&mut known, &member.snapshot()), "quad9");
+        assert!(known.differs_from(&member.snapshot(), now()));
+    }
+}

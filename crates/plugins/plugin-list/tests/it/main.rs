@@ -40,4 +40,5 @@ mod secrets;
 mod support;
 mod toml_equivalence;
 mod transfers;
+mod upstream_settings;
 mod zones;

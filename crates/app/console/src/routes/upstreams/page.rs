@@ -4,9 +4,9 @@ use askama::Template;
 use portolan_admin::error::{RequestError, UrlParameterError};
 use portolan_admin::fields::Fields;
 use portolan_admin::{AdminRequest, AdminResponse};
-use portolan_forward::{PROVIDERS, Resolver, UpstreamChoice, UpstreamZone};
-use portolan_inspection::text::{capitalize, join_abridged};
-use portolan_inspection::upstreams::{UpstreamSettingItem, UpstreamSettingList};
+use portolan_forward::{PROVIDERS, UpstreamChoice, UpstreamZone};
+use portolan_inspection::text::join_abridged;
+use portolan_inspection::upstreams::UpstreamSettingItem;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
@@ -28,11 +28,16 @@ struct UpstreamsPage {
     /// The setting for public names.
     public: Option<UpstreamChoice>,
     /// The zones of the router, and the other ones.
-    router: Vec<UpstreamSettingItem>,
-    zones: Vec<UpstreamSettingItem>,
+    router: Vec<ZoneRow>,
+    zones: Vec<ZoneRow>,
     gateway: String,
     /// The form whose test has just failed, or an empty text.
     forcible: &'static str,
+}
+
+struct ZoneRow {
+    zone: UpstreamZone,
+    item: UpstreamSettingItem,
 }
 
 /// The fields of the page's forms that the API does not have.
@@ -81,7 +86,7 @@ pub(super) async fn submit(console: &Console, request: &AdminRequest) -> AdminRe
             console.redirect_with(request, "upstreams", notice)
         }
         Err(UpstreamRefusal::Other(error)) => show_error(console, request, error),
-        Err(UpstreamRefusal::Tested(cause)) => {
+        Err(UpstreamRefusal::TestFailed(cause)) => {
             let page = UpstreamsPage {
                 forcible: form.name(),
                 ..UpstreamsPage::new(console, request)
@@ -109,46 +114,35 @@ fn show_error(console: &Console, request: &AdminRequest, error: RequestError) ->
 impl UpstreamsPage {
     fn new(console: &Console, request: &AdminRequest) -> Self {
         let chosen = &console.view.upstreams;
-        let UpstreamSettingList {
-            enabled,
-            items,
-            variable,
-            gateway,
-        } = chosen.list();
-        let public_zone = UpstreamZone::Public.to_string();
-        let (router, zones) = items
+        let list = chosen.list();
+        let (public, zones): (Vec<_>, Vec<_>) = chosen
+            .choices()
             .into_iter()
-            .filter(|item| item.zone != public_zone)
-            .partition(|item| item.router);
-        let config = console.view.active_config.load();
-        let active: Vec<_> = config
-            .resolvers()
-            .take(1)
-            .flat_map(Resolver::public_upstreams)
-            .map(ToString::to_string)
-            .collect();
+            .partition(|choice| choice.zone == UpstreamZone::Public);
+        let (router, zones) = zones
+            .into_iter()
+            .map(|choice| ZoneRow {
+                item: chosen.item(&choice),
+                zone: choice.zone,
+            })
+            .partition(|row| row.item.router);
+        let active = console.view.active_config.load().public_upstreams();
+        let active: Vec<_> = active.into_iter().collect();
         Self {
             frame: console.page_layout(request).with_title("Upstreams"),
-            is_enabled: enabled,
-            uses_variable: variable,
+            is_enabled: list.enabled,
+            uses_variable: list.variable,
             active: join_abridged(&active, MAX_NAMED_SERVERS),
-            public: chosen
-                .choices()
-                .into_iter()
-                .find(|choice| choice.zone == UpstreamZone::Public),
+            public: public.into_iter().next(),
             router,
             zones,
-            gateway: gateway.unwrap_or_default(),
+            gateway: list.gateway.unwrap_or_default(),
             forcible: "",
         }
     }
 
     fn reject(mut self, status: u16, sentence: &str) -> AdminResponse {
-        self.frame.notice = Some(Notice {
-            text: format!("{}.", capitalize(sentence.trim_end_matches('.'))),
-            is_problem: true,
-            undo: None,
-        });
+        self.frame.notice = Some(Notice::refusal(sentence));
         let html = render(&self);
         AdminResponse::ErrorPage { status, html }
     }
@@ -176,7 +170,7 @@ impl UpstreamsPage {
     }
 
     fn router_address(&self) -> String {
-        let stored = self.router.first().and_then(|item| item.servers.first());
+        let stored = self.router.first().and_then(|row| row.item.servers.first());
         self.frame
             .typed("router", "address", stored.unwrap_or(&self.gateway))
     }
@@ -185,8 +179,8 @@ impl UpstreamsPage {
         let stored = self
             .router
             .iter()
-            .map(|item| &*item.zone)
-            .find(|zone| matches!(zone.parse(), Ok(UpstreamZone::Domain(_))));
+            .find(|row| matches!(row.zone, UpstreamZone::Domain(_)))
+            .map(|row| &*row.item.zone);
         self.frame
             .typed("router", "domain", stored.unwrap_or_default())
     }

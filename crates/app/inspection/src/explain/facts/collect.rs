@@ -268,7 +268,7 @@ impl QueryFactCollector<'_> {
             forward_failure: preview.and_then(|_| trace.error.clone()),
             alias_target: None,
             is_special: trace.is_special,
-            takes_settings: self.view.upstreams.are_asked_for(),
+            takes_settings: self.view.upstreams.are_enabled(),
             offered_router: self.offered_router(),
             change_advice: self.block.and_then(|block| {
                 block
@@ -298,7 +298,7 @@ impl QueryFactCollector<'_> {
 
     fn offered_router(&self) -> Option<String> {
         let upstreams = &self.view.upstreams;
-        if !self.trace.is_special || !upstreams.lack_router() {
+        if !self.trace.is_special || !upstreams.can_offer_router() {
             return None;
         }
         Some(match upstreams.gateway() {

@@ -303,7 +303,6 @@ mod tests {
             ("tls://", "invalid address"),
             ("a27.0.0.1", "failed to resolve"),
             ("8.8.8.256", "failed to resolve"),
-            ("192.0.2.1;192.0.2.2", "with spaces"),
             ("8.8.8.8:0", "invalid port"),
             ("8.8.8.8:99999", "invalid port"),
             ("8.8.8.8:dns", "invalid port"),

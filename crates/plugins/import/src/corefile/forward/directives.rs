@@ -3,6 +3,8 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use portolan_forward::TIME_SERVERS;
+
 use super::{ForwardDraft, needs_tcp};
 use crate::corefile::upstream::{Upstream, UpstreamTransport};
 use crate::corefile::writer::{CorefileWriter, joined, word_lines};
@@ -18,8 +20,6 @@ const BACKUP_COMMENT: &str =
     "# Cloudflare is asked only while Quad9 is down, refuses this host or has a bad certificate.";
 
 const IN_ORDER: [&str; 2] = ["policy sequential", "failover SERVFAIL REFUSED"];
-
-const TIME_SERVERS: &str = "pool.ntp.org ntp.ubuntu.com ntp-bootstrap.ubuntu.com time.cloudflare.com time.google.com time1.google.com";
 
 const TIME_SERVER_COMMENT: [&str; 3] = [
     "# Only the time servers above get here. TLS fails while the date is wrong, so their names",
@@ -75,7 +75,7 @@ impl ForwardDraft {
         if !self.has_room() {
             return file.directive(format_args!("forward . {upstreams}"), properties);
         }
-        properties.push(format!("except {TIME_SERVERS}"));
+        properties.push(format!("except {}", TIME_SERVERS.join(" ")));
         file.directive(format_args!("forward . {upstreams}"), properties);
         TIME_SERVER_COMMENT.iter().for_each(|line| file.line(line));
         let upstreams = if self.upstreams.is_empty() {
