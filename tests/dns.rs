@@ -50,7 +50,7 @@ pub(crate) mod transfers;
 mod transparency;
 mod truncation;
 mod ttl_limit;
-mod unbound;
+pub(crate) mod unbound;
 mod unknown;
 pub(crate) mod upstream;
 mod whoami;

@@ -13,14 +13,14 @@ use portolan_testkit::wait::eventually;
 
 /// A running Unbound resolver.
 #[derive(Debug)]
-pub(super) struct Unbound {
+pub(crate) struct Unbound {
     process: TestProcess,
     ports: UnboundPorts,
 }
 
 /// The listening ports of an Unbound resolver.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct UnboundPorts {
+pub(crate) struct UnboundPorts {
     /// The port for UDP and TCP.
     plain: u16,
     tls: u16,
@@ -29,7 +29,7 @@ pub(super) struct UnboundPorts {
 
 impl Unbound {
     /// Starts a resolver that presents the certificate `identity` and forwards to `behind`.
-    pub(super) fn start(identity: &PemIdentity, behind: SocketAddr) -> anyhow::Result<Self> {
+    pub(crate) fn start(identity: &PemIdentity, behind: SocketAddr) -> anyhow::Result<Self> {
         Self::start_at(UnboundPorts::new(), identity, behind)
     }
 
@@ -43,7 +43,7 @@ impl Unbound {
     }
 
     /// Starts a resolver like `start` that serves DNS over HTTPS only at `path`.
-    pub(super) fn with_path(
+    pub(crate) fn with_path(
         identity: &PemIdentity,
         behind: SocketAddr,
         path: &str,
@@ -106,12 +106,12 @@ impl Unbound {
         self.process.signal(signal)
     }
 
-    pub(super) fn ports(&self) -> UnboundPorts {
+    pub(crate) fn ports(&self) -> UnboundPorts {
         self.ports
     }
 
     /// Returns the address for UDP and TCP.
-    pub(super) fn addr(&self) -> SocketAddr {
+    pub(crate) fn addr(&self) -> SocketAddr {
         SocketAddr::from((Ipv4Addr::LOCALHOST, self.ports.plain))
     }
 }
@@ -127,12 +127,12 @@ impl UnboundPorts {
     }
 
     /// Returns the `tls://` upstream address, with `name` as the expected server name.
-    pub(super) fn tls_upstream(self, name: &str) -> String {
+    pub(crate) fn tls_upstream(self, name: &str) -> String {
         format!("tls://127.0.0.1%{name}:{}", self.tls)
     }
 
     /// Returns the `https://` upstream address, with `name` as the expected server name.
-    pub(super) fn https_upstream(self, name: &str) -> String {
+    pub(crate) fn https_upstream(self, name: &str) -> String {
         format!("https://127.0.0.1%{name}:{}", self.https)
     }
 
