@@ -18,4 +18,5 @@ mod slow;
 mod stores;
 mod time;
 mod unreachable;
+mod upstreams;
 mod wear;

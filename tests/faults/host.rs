@@ -25,17 +25,19 @@ pub(super) struct Host {
 
 impl Host {
     /// Starts a server that forwards and has `directives`, in which a semicolon ends a line and `@disk`
-    /// is the state directory.
+    /// is the state directory. They may have their own `forward .` line.
     pub(super) fn start(directives: &str) -> anyhow::Result<Self> {
         let disk = SmallDisk::new()?;
         let clock = ShiftedClock::new()?;
         let upstream = ScriptedUpstream::answering(60)?;
-        let directives = directives
+        let mut directives = directives
             .replace(';', "\n")
             .replace("@disk", &disk.path().to_string_lossy());
+        if !directives.contains("forward . ") {
+            directives = format!("{directives}\nforward . {}", upstream.addr());
+        }
         let corefile = format!(
-            ".:@dns {{\nbind 127.0.0.1\nhealth 127.0.0.1:@health\nconsole {{\ntoken_file token\n}}\n{directives}\nforward . {}\n}}\n",
-            upstream.addr()
+            ".:@dns {{\nbind 127.0.0.1\nhealth 127.0.0.1:@health\nconsole {{\ntoken_file token\n}}\n{directives}\n}}\n"
         );
         Ok(Self {
             server: TestServer::launch(command(&disk, &clock)?, &corefile)?,

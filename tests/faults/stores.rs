@@ -14,6 +14,7 @@ use super::proxmox::ProxmoxCa;
 use super::proxy_facts::ProxyFacts;
 use super::sightings::Sightings;
 use super::sites::ProxySites;
+use super::upstreams::Upstreams;
 use crate::blocklist::nginx::ListServer;
 use crate::console::lists::api_get;
 use crate::problems::{await_cleared, await_raised};
@@ -62,6 +63,7 @@ stores! {
     proxy_facts => ProxyFacts "needs mounts, faketime",
     proxy_sites => ProxySites "needs mounts, faketime",
     proxmox_ca => ProxmoxCa "needs mounts, faketime",
+    upstreams => Upstreams "needs mounts, faketime",
 }
 
 /// Something that the server keeps on a disk.

@@ -116,6 +116,15 @@ PUBLISHER = """.:@dns {
 }
 """
 
+FORWARDER = """.:@dns {
+    bind 127.0.0.1
+    health 127.0.0.1:@health
+    forward . @upstream {
+        settings
+    }
+}
+"""
+
 # The upstream, which answers 192.0.2.53, the primary of the secondary, and the provider of the publisher.
 PEER = (
     ".:@dns {\nbind 127.0.0.1\nerratic {\ndrop 0\n}\n}\n"
@@ -315,6 +324,15 @@ def store_zones(binary: str) -> None:
     keep_time(server)
 
 
+def store_upstreams(binary: str) -> None:
+    with Server(binary, SAMPLE / "upstreams", FORWARDER) as server:
+        for change in ["set 127.0.0.53", "set 127.0.0.54 --zone corp", "router 127.0.0.55 --domain lan"]:
+            server.run(f"upstreams {change} --force")
+        server.await_file("state/recovery/upstreams", "127.0.0.55")
+        keep_backup(server)
+    keep_time(server)
+
+
 def store_household(binary: str) -> None:
     with Server(binary, ROOT / "attic", MEMBER), Server(binary, SAMPLE / "household", HOUSEHOLD) as server:
         wait_until(lambda: query("ad0.example.net") == "0.0.0.0" and query("wiki.home.example") == "192.0.2.10")
@@ -440,7 +458,7 @@ def wait_until(condition: Callable[[], bool]) -> None:
         time.sleep(0.1)
 
 
-PARTS = [store_secondary, store_ownership, store_etcd_zones, store_zones, store_household]
+PARTS = [store_secondary, store_ownership, store_etcd_zones, store_zones, store_upstreams, store_household]
 
 HOUSEHOLD_STEPS = [
     keep_backup,
