@@ -38,7 +38,7 @@ lint-scripts:
     grep --recursive --files-with-matches --extended-regexp '^#(!.*| shellcheck shell=)bash' scripts .ci .github | xargs shellcheck --external-sources
 
 # The Python files that Ruff and mypy check. Add each new one.
-python-files := "tests/stored/make_sample.py"
+python-files := "tests/console/upstreams.py tests/stored/make_sample.py"
 
 # Check the style and the types of Python files.
 [group('checks')]

@@ -36,3 +36,4 @@ mod situations;
 mod soak;
 mod stored;
 mod support;
+mod upstreams;

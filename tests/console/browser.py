@@ -17,6 +17,9 @@ browser.py queries URL TOKEN  searches the query log and presses its buttons wit
 The variable CHROMIUM gives the path of the browser.
 """
 
+# Files that mypy checks import this one, which has no types.
+# mypy: ignore-errors
+
 import ctypes
 import errno
 import json
