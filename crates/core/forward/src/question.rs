@@ -276,8 +276,20 @@ pub(crate) fn match_response(question: &[u8], datagram: &[u8], id: u16) -> UdpRe
     } else if is_header_error(datagram, id) {
         UdpResponseMatch::HeaderError
     } else {
-        UdpResponseMatch::Stray
+        bare_refusal(question, datagram, id)
+            .map_or(UdpResponseMatch::Stray, UdpResponseMatch::Answer)
     }
+}
+
+/// Returns the response to `question` that `message` stands for, if that is a bare header with this `id` and
+/// REFUSED. Unbound answers so to the clients that its `access-control` does not admit.
+pub(crate) fn bare_refusal(question: &[u8], message: &[u8], id: u16) -> Option<Message> {
+    if !response_body(message, id)?.is_empty() || response_rcode(message, id)? != Rcode::REFUSED {
+        return None;
+    }
+    let id_and_flags = message.get(..4)?;
+    let counts = [0, 1, 0, 0, 0, 0, 0, 0];
+    Message::parse([id_and_flags, &counts, question].concat()).ok()
 }
 
 /// Returns whether `message` is a response to `question`: QR is set, and the id, name, type and
@@ -369,6 +381,22 @@ mod tests {
         // A response to an update, not to a query.
         query[2] = 0xa8;
         assert!(!question.is_answered_by(&query, 7), "opcode");
+    }
+
+    #[test]
+    fn a_bare_refusal_answers_the_query_with_its_id() {
+        let name = "example.org".parse().unwrap();
+        let question = Question::new(&name, Rtype::A, Class::IN);
+        let bare = [0, 7, 0x81, 5, 0, 0, 0, 0, 0, 0, 0, 0];
+        let UdpResponseMatch::Answer(message) = question.match_response(&bare, 7) else {
+            panic!("the refusal was not recognized");
+        };
+        assert_eq!(message.rcode(), Rcode::REFUSED);
+        assert!(message.has_question(&name, Rtype::A, Class::IN));
+        assert!(matches!(
+            question.match_response(&bare, 8),
+            UdpResponseMatch::Stray
+        ));
     }
 
     #[test]

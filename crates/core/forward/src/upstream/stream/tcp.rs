@@ -13,7 +13,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::TaskSpawner;
 use crate::Question;
-use crate::question::{UpstreamProtocol, is_header_error, response_rcode};
+use crate::question::{UpstreamProtocol, bare_refusal, is_header_error, response_rcode};
 use crate::upstream::edns::is_refusal;
 use crate::upstream::error::{
     ExchangeError, ExchangeErrorKind, ExchangeStepError, UpstreamExchangeStep,
@@ -317,7 +317,8 @@ pub(crate) fn parse_response(
         return Err(read_error(ExchangeErrorKind::NoEdns));
     }
     if !question.is_answered_by(&octets, id) {
-        return Err(read_error(ExchangeErrorKind::Mismatch));
+        return bare_refusal(question.octets(), &octets, id)
+            .ok_or_else(|| read_error(ExchangeErrorKind::Mismatch));
     }
     let message = Message::parse(octets).map_err(|_| read_error(ExchangeErrorKind::Mismatch))?;
     if edns && is_refusal(&message) {
