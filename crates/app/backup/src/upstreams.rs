@@ -23,7 +23,7 @@ impl BackupPart for UpstreamsPart {
             .setting_kinds()
             .any(|kind| kind == SettingKind::Upstreams);
         if has_upstreams && !self.0.are_enabled() {
-            let note = "The upstreams have no effect until you add the line settings to the forward directive of the Corefile.";
+            let note = "The upstreams have no effect until you add the line \"settings\" to the forward directive of the Corefile.";
             report.notes.push(note.to_owned());
         }
         if self.0.are_remembered() {

@@ -93,7 +93,7 @@ impl ValidatedConfig {
         let other_key = self
             .blocks
             .iter()
-            .filter(|other| other.view.is_none())
+            .filter(|other| other.view.is_none() && other.bind == block.bind)
             .flat_map(|other| &other.keys)
             .filter(|key| key.scheme == own_key.scheme && key.port == own_key.port)
             .find(|key| key.zones.iter().any(is_closer));

@@ -52,7 +52,7 @@ pub(crate) struct UpstreamConfirmation {
 #[derive(Clone, Default)]
 struct UpstreamChange {
     set: Vec<UpstreamChoice>,
-    reset: Vec<UpstreamZone>,
+    reset: Vec<UpstreamChoice>,
     /// The sentences that confirm it.
     summary: String,
     /// A reason against it that is known without a test.
@@ -76,7 +76,7 @@ pub(crate) async fn change_upstreams(
 ) -> Result<UpstreamConfirmation, UpstreamRefusal> {
     let view = &console.view;
     if !view.upstreams.are_enabled() {
-        let detail = "this server takes no upstreams from the settings: add the line settings to the \
+        let detail = "this server takes no upstreams from the settings: add the line \"settings\" to the \
                       forward directive for \".\" in its Corefile";
         return Err(failure(409, detail).into());
     }
@@ -121,7 +121,7 @@ async fn plan(console: &Console, request: UpstreamRequest) -> Result<UpstreamCha
     let router_zones: Vec<_> = current
         .iter()
         .filter(|choice| choice.is_router)
-        .map(|choice| choice.zone.clone())
+        .cloned()
         .collect();
     match request {
         UpstreamRequest::Set { zone, servers } => Ok(UpstreamChange {
@@ -138,7 +138,7 @@ async fn plan(console: &Console, request: UpstreamRequest) -> Result<UpstreamCha
             change.reset = router_zones;
             change
                 .reset
-                .retain(|zone| change.set.iter().all(|choice| choice.zone != *zone));
+                .retain(|old| change.set.iter().all(|choice| choice.zone != old.zone));
             if !change.reset.is_empty() {
                 let ended = format!(
                     " No router is asked any longer for {}.",
@@ -165,7 +165,8 @@ fn plan_reset(
     current: &[UpstreamChoice],
     zone: UpstreamZone,
 ) -> Result<UpstreamChange, RequestError> {
-    let is_set = current.iter().any(|choice| choice.zone == zone);
+    let setting = current.iter().find(|choice| choice.zone == zone);
+    let is_set = setting.is_some();
     let is_public = zone == UpstreamZone::Public;
     if !is_set && !is_public {
         let message = format!("no servers are set for {zone}: portolan upstreams lists the zones");
@@ -182,7 +183,7 @@ fn plan_reset(
     }
     Ok(UpstreamChange {
         summary,
-        reset: if is_set { vec![zone] } else { Vec::new() },
+        reset: setting.into_iter().cloned().collect(),
         ..UpstreamChange::default()
     })
 }
@@ -209,8 +210,8 @@ async fn store(
         "upstream settings changed"
     );
 
-    let set = change.set.iter().map(|choice| &choice.zone);
-    view.upstreams.forget(set.chain(&change.reset));
+    let changed = change.set.iter().chain(&change.reset);
+    view.upstreams.forget(changed.map(|choice| &choice.zone));
     let members = &console.members;
     let (applied, elsewhere) = tokio::join!(
         timeout(APPLY_TIMEOUT, view.upstreams.catch_up()),
@@ -224,16 +225,16 @@ async fn store(
     Ok(here.into_iter().chain(elsewhere).collect())
 }
 
-/// Names some zones in a sentence.
-fn listed(zones: &[UpstreamZone]) -> String {
-    let phrases: Vec<_> = zones.iter().map(UpstreamZone::phrase).collect();
+/// Names the zones of some choices in a sentence.
+fn listed(choices: &[UpstreamChoice]) -> String {
+    let phrases: Vec<_> = choices.iter().map(|choice| choice.zone.phrase()).collect();
     join_abridged(&phrases, MAX_LISTED_ZONES)
 }
 
 impl UpstreamChange {
     fn edit(&self, draft: &mut Draft) -> Result<(), ChangeError> {
-        for zone in &self.reset {
-            draft.reset_upstreams(zone);
+        for choice in &self.reset {
+            draft.reset_upstreams(choice);
         }
         self.set
             .iter()
@@ -243,7 +244,11 @@ impl UpstreamChange {
     /// Returns the servers that would get names that they do not get now.
     fn candidates(&self) -> Vec<Candidate> {
         let mut candidates: Vec<_> = self.set.iter().cloned().map(Candidate::Chosen).collect();
-        if self.reset.contains(&UpstreamZone::Public) {
+        if self
+            .reset
+            .iter()
+            .any(|choice| choice.zone == UpstreamZone::Public)
+        {
             candidates.push(Candidate::Corefile);
         }
         candidates

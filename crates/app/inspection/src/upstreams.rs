@@ -37,7 +37,9 @@ pub struct AppliedUpstreams {
     pub config: Option<Arc<ValidatedConfig>>,
     /// The choices that the daemon has tried to apply.
     pub choices: Vec<UpstreamChoice>,
-    /// The reason why some of them are not in effect.
+    /// The choices with which the active configuration was built.
+    pub active: Vec<UpstreamChoice>,
+    /// The reason why these differ.
     pub failure: Option<String>,
 }
 

@@ -239,7 +239,7 @@ fn obstacle(
             facts.is_resolver.then(|| {
                 format!(
                     "The upstreams have no effect on {name}, which runs an earlier release, or whose \
-                     forward directive lacks the line settings."
+                     forward directive lacks the line \"settings\"."
                 )
             })
         }

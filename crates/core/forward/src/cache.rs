@@ -36,12 +36,12 @@ use key::{CacheKeyRef, QueryParameters};
 pub(crate) use lifetime::CachedResponseKind;
 pub use names::CacheFlushSelector;
 pub use peek::PeekedCacheAnswer;
-use portolan_proto::{ExtendedDnsError, Flags, Message, Name, Rcode, Section};
+use portolan_proto::{ExtendedDnsError, Flags, Message, Name, Rcode, Rtype, Section};
 use store::CacheStore;
 
 use crate::metrics::CacheMetrics;
 use crate::query_key::QueryKey;
-use crate::{ForwardAnswer, ForwardConfig, ForwardContext, Question};
+use crate::{ForwardAnswer, ForwardContext, Question};
 
 /// The time for which our own failures are cached. It is the minimum that RFC 9520 §3.2 allows,
 /// because upstreams recover sooner than zones are repaired.
@@ -147,13 +147,10 @@ impl ResponseCache {
         self.success.flush(names) + self.denial.flush(names)
     }
 
-    /// Takes over the answers of `previous`, apart from those whose names the `changed` directives take or took.
-    ///
-    /// Unlike a flush of `previous`, this leaves no way in for the answers that replaced upstreams still owe.
-    pub fn inherit(&self, previous: &Self, changed: &[&ForwardConfig]) {
-        let is_unaffected = |name: &Name| !changed.iter().any(|directive| directive.covers(name));
-        self.success.copy_from(&previous.success, &is_unaffected);
-        self.denial.copy_from(&previous.denial, &is_unaffected);
+    /// Takes over the answers of `previous` to the questions that are `wanted`.
+    pub(crate) fn copy_from(&self, previous: &Self, wanted: &mut dyn FnMut(&Name, Rtype) -> bool) {
+        self.success.copy_from(&previous.success, wanted);
+        self.denial.copy_from(&previous.denial, wanted);
     }
 
     /// Returns up to `limit` names whose addresses clients have asked for and got.

@@ -92,6 +92,9 @@ pub struct ForwardConfig {
     pub max_concurrent: usize,
     /// Whether special-use names are forwarded like other names. Default: false.
     pub forward_special_names: bool,
+    /// Whether the upstream is a router, which gets only the questions that it can answer from its leases.
+    /// It would pass the others on, often back to this server. Default: false.
+    pub only_device_questions: bool,
     /// Whether the server block has `dns64`, and therefore answers `ipv4only.arpa` itself.
     pub has_dns64: bool,
     /// The response codes that make a query fall through to the next `forward` directive.
@@ -360,6 +363,7 @@ impl Default for ForwardConfig {
             health_check: HealthCheckConfig::default(),
             max_concurrent: 0,
             forward_special_names: false,
+            only_device_questions: false,
             has_dns64: false,
             next: Vec::new(),
             next_on_nodata: false,

@@ -3,6 +3,7 @@
 pub(crate) mod challenges;
 mod fetcher;
 pub(crate) mod in_flight;
+mod inheritance;
 mod inline_query;
 mod loop_timer;
 pub(crate) mod loop_watch;

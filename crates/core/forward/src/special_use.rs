@@ -30,8 +30,8 @@ pub(crate) enum SpecialUseZoneKind {
     Loopback,
     /// No names exist in the zone.
     Never,
-    /// The zone exists and has no records (RFC 9462 §6.4).
-    Resolver,
+    /// The names exist and have no records, as in `resolver.arpa` (RFC 9462 §6.4).
+    NoRecords,
     /// The name from whose addresses clients learn the NAT64 prefix (RFC 8880).
     Ipv4Only,
     /// A private network may have names in the zone.
@@ -172,6 +172,14 @@ impl WithheldZones {
 }
 
 impl SpecialUseZone<'_> {
+    /// Returns this zone with NODATA for its names. NXDOMAIN would deny their other types too (RFC 8020).
+    pub(crate) fn without_records(self) -> Self {
+        Self {
+            kind: SpecialUseZoneKind::NoRecords,
+            ..self
+        }
+    }
+
     /// Returns whether the names in this reserved zone say something about a private network.
     /// Addresses for documentation are in no network.
     pub(crate) fn has_private_names(self) -> bool {
@@ -259,7 +267,7 @@ pub(crate) fn answer(question: &Question, zone: SpecialUseZone<'_>) -> Option<Fo
     };
     let exists = is_apex
         || match zone.kind {
-            SpecialUseZoneKind::Localhost | SpecialUseZoneKind::Resolver => true,
+            SpecialUseZoneKind::Localhost | SpecialUseZoneKind::NoRecords => true,
             SpecialUseZoneKind::Loopback => is_own_address(&question.qname),
             SpecialUseZoneKind::Never
             | SpecialUseZoneKind::Ipv4Only
@@ -352,7 +360,7 @@ static ZONES: LazyLock<BTreeMap<Box<[u8]>, SpecialUseZoneKind>> = LazyLock::new(
         // RFC 6761 §6.4, RFC 7686, RFC 9462 §6.4.
         ("invalid", SpecialUseZoneKind::Never),
         ("onion", SpecialUseZoneKind::Never),
-        ("resolver.arpa", SpecialUseZoneKind::Resolver),
+        ("resolver.arpa", SpecialUseZoneKind::NoRecords),
         ("ipv4only.arpa", SpecialUseZoneKind::Ipv4Only),
         // RFC 6303 §4.2, §4.3: addresses that no host has.
         ("0.in-addr.arpa", SpecialUseZoneKind::Never),
@@ -414,7 +422,7 @@ mod tests {
             ("a.b.localhost", Some(SpecialUseZoneKind::Localhost)),
             ("x.invalid", Some(SpecialUseZoneKind::Never)),
             ("x.onion", Some(SpecialUseZoneKind::Never)),
-            ("_dns.resolver.arpa", Some(SpecialUseZoneKind::Resolver)),
+            ("_dns.resolver.arpa", Some(SpecialUseZoneKind::NoRecords)),
             ("printer.local", Some(SpecialUseZoneKind::Private)),
             ("nas.home.arpa", Some(SpecialUseZoneKind::Private)),
             (

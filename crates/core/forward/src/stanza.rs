@@ -53,7 +53,7 @@ use crate::upstream::settings::UpstreamSettings;
 use crate::upstream::target::UpstreamTarget;
 use crate::{
     ForwardAnswer, ForwardConfig, ForwardContext, ForwardError, MAX_UPSTREAMS, Question,
-    StanzaBuildError, Transport, UpstreamStatus, single_label,
+    StanzaBuildError, Transport, UpstreamStatus, UpstreamZone, single_label,
 };
 
 /// One `forward` directive at run time: the names that it matches and the upstreams that it
@@ -214,6 +214,10 @@ impl ForwardStanza {
         self.config.covers(&qname.to_name())
     }
 
+    pub(crate) fn is_configured_like(&self, other: &Self) -> bool {
+        self.config == other.config
+    }
+
     /// Returns whether `except` excludes a name within the stanza's zones.
     #[inline]
     fn excepts(&self, qname: &Qname, qtype: Rtype) -> bool {
@@ -242,6 +246,12 @@ impl ForwardStanza {
         qname: &'q Qname,
         qtype: Rtype,
     ) -> Option<SpecialUseZone<'q>> {
+        if self.config.only_device_questions && !is_about_device(qname, qtype) {
+            return self
+                .withheld_zones
+                .find(qname, qtype)
+                .map(SpecialUseZone::without_records);
+        }
         self.restricting_zone(qname, qtype).filter(|zone| {
             zone.kind != SpecialUseZoneKind::Private || !self.upstreams.load().has_local()
         })
@@ -604,6 +614,19 @@ impl Drop for ConcurrencyGuard<'_> {
 /// The longest time that a UDP worker thread waits for an upstream's response before it leaves the
 /// query to an async task.
 pub const MAX_INLINE_WAIT: Duration = Duration::from_millis(250);
+
+/// Returns whether a question is for the address of a name without a dot, or for the name of a whole address.
+/// These are the ones that dnsmasq keeps back with `domain-needed` and `bogus-priv`.
+fn is_about_device(qname: &Qname, qtype: Rtype) -> bool {
+    match qtype {
+        Rtype::A | Rtype::AAAA => single_label::matches(qname.as_wire(), qtype),
+        Rtype::PTR => matches!(
+            UpstreamZone::from(qname.to_name()),
+            UpstreamZone::Range(range) if range.prefix_len() == range.max_prefix_len()
+        ),
+        _ => false,
+    }
+}
 
 /// Returns whether a response is NOERROR with an empty answer section.
 fn is_nodata(message: &Message) -> bool {

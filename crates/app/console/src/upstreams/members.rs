@@ -106,7 +106,14 @@ fn watch(upstreams: &ChosenUpstreams, body: &[u8]) -> Result<Vec<u8>, String> {
 
 async fn test(upstreams: &ChosenUpstreams, body: &[u8]) -> Result<Vec<u8>, String> {
     let candidates = decode(body)?;
-    let looping = trial::finish_watching(upstreams, &candidates);
+    let mut looping = trial::finish_watching(upstreams, &candidates);
+    // The sender's Corefile may well name this member, which has other servers in its own.
+    if candidates
+        .iter()
+        .any(|marked| matches!(marked.candidate, Candidate::Corefile))
+    {
+        looping.clear();
+    }
 
     // A server has cached its answers for the sender's markers.
     let candidates = trial::mark(candidates.into_iter().map(|marked| marked.candidate));

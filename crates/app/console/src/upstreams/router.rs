@@ -101,7 +101,8 @@ pub(super) async fn plan(view: &ServerView, router: RouterRequest) -> UpstreamCh
     zones.extend(networks.into_iter().map(UpstreamZone::Range));
 
     let server = &router.server;
-    let summary = format!("The router {server} is now asked for {}.", listed(&zones));
+    let set: Vec<_> = zones.into_iter().map(|zone| router.choice(zone)).collect();
+    let summary = format!("The router {server} is now asked for {}.", listed(&set));
     UpstreamChange {
         summary: match domain.advice() {
             Some(advice) => format!("{summary} {advice}"),
@@ -110,7 +111,7 @@ pub(super) async fn plan(view: &ServerView, router: RouterRequest) -> UpstreamCh
         objection: (!is_local).then(|| {
             format!("the address {server} is in no local network, and would learn the names of your devices")
         }),
-        set: zones.into_iter().map(|zone| router.choice(zone)).collect(),
+        set,
         reset: Vec::new(),
     }
 }

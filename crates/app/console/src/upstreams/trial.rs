@@ -59,6 +59,9 @@ pub(super) struct TrialReport {
 /// The number of servers, zones or reasons that one sentence lists.
 const MAX_LISTED: usize = 4;
 
+const ROUTER_LOOP_ADVICE: &str = "Make the router answer these names itself, or give it only the zones that \
+                                  it does not pass on (portolan upstreams set ADDRESS --zone ZONE)";
+
 /// Tests `candidates` here, and on the other members unless that cannot change the outcome.
 pub(super) async fn run(
     console: &Console,
@@ -77,11 +80,22 @@ pub(super) async fn run(
         .into_iter()
         .map(|member| (member.name, None))
         .collect();
-    let is_refused = !is_forced && (own.is_cut_off || !own.looping.is_empty());
+    let is_refused = !is_forced && own.is_affected && (own.is_cut_off || !own.looping.is_empty());
     if !is_refused {
         others.extend(members::ask_to_test(requests, &watchers, &marked).await);
     }
-    judge(&own, &others)
+    let mut report = judge(&own, &others);
+    let has_loop = !own.looping.is_empty()
+        || others
+            .iter()
+            .flat_map(|(_, findings)| findings)
+            .any(|other| !other.looping.is_empty());
+    if has_loop && candidates.iter().all(Candidate::is_router) {
+        report.objection = report
+            .objection
+            .map(|cause| format!("{cause}. {ROUTER_LOOP_ADVICE}"));
+    }
+    report
 }
 
 /// Gives each candidate new markers.
@@ -190,7 +204,7 @@ pub(super) async fn prepare(
         return None;
     }
     let (stanza, block) = directives_with(&config, upstreams.choices(), candidate)?;
-    Some(UpstreamTrial::prepare(&stanza, &block, &upstreams.neighbors).await)
+    Some(UpstreamTrial::prepare(&stanza, &block, &upstreams.neighbors, &upstreams.loop_watch).await)
 }
 
 /// Returns the directive for a candidate, and all that its block would have beside the `current` choices.
@@ -221,10 +235,15 @@ fn judge(own: &HostFindings, others: &[(String, Option<HostFindings>)]) -> Trial
         objection: own.describe_loop("this host"),
         notes: Vec::new(),
     };
-    if own.is_cut_off {
+    // A host that would not use the servers need not reach them, if another one does.
+    let work_elsewhere = others
+        .iter()
+        .flat_map(|(_, findings)| findings)
+        .any(|other| other.is_affected && !other.is_cut_off);
+    if own.is_cut_off && (own.is_affected || !work_elsewhere) {
         let cause = format!("this host gets no answers: {}", own.describe_failures());
         report.objection.get_or_insert(cause);
-    } else if !own.failures.is_empty() {
+    } else if own.is_affected && !own.failures.is_empty() {
         let failures = own.describe_failures();
         report
             .notes
@@ -339,6 +358,23 @@ mod tests {
         assert!(!work(&[refuses, TrialOutcome::Answers], 1));
         assert!(!work(&[TrialOutcome::Answers, TrialOutcome::DeniesAll], 2));
         assert!(work(&[TrialOutcome::Answers, TrialOutcome::DeniesAll], 1));
+    }
+
+    #[test]
+    fn a_host_that_would_not_use_the_servers_need_not_reach_them() {
+        let own = HostFindings {
+            is_cut_off: true,
+            ..HostFindings::default()
+        };
+        let other = HostFindings {
+            is_affected: true,
+            ..HostFindings::default()
+        };
+        assert!(judge(&own, &[]).objection.is_some());
+        assert_eq!(
+            judge(&own, &[("b".to_owned(), Some(other))]).objection,
+            None
+        );
     }
 
     #[test]

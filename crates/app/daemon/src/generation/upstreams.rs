@@ -21,6 +21,7 @@ pub(super) struct RetainedCaches(BTreeMap<Arc<[Name]>, Vec<RetainedCache>>);
 struct RetainedCache {
     key: CacheIdentity,
     cache: Arc<forward::ResponseCache>,
+    resolver: forward::Resolver,
 }
 
 /// The configuration that a cache depends on. A cache survives a reload if its key is unchanged.
@@ -35,9 +36,6 @@ struct CacheIdentity {
     forwards: Vec<forward::ForwardConfig>,
 }
 
-/// The length of a changed part of the `forward` directives above which no cached answer is kept.
-const MAX_COMPARED_FORWARDS: usize = 100;
-
 impl CacheIdentity {
     fn new(block: &ServerBlock, zones: Arc<[Name]>, directive: &forward::CacheConfig) -> Self {
         Self {
@@ -51,43 +49,6 @@ impl CacheIdentity {
                 .collect(),
         }
     }
-
-    /// Returns the `forward` directives that only one of two keys has, if they are few and all else is equal.
-    fn changed_forwards<'k>(&'k self, other: &'k Self) -> Option<Vec<&'k forward::ForwardConfig>> {
-        if self.directive != other.directive {
-            return None;
-        }
-        let (own, others) = without_common_ends(&self.forwards, &other.forwards);
-        if own.len().max(others.len()) > MAX_COMPARED_FORWARDS {
-            return None;
-        }
-
-        let (own_kept, mut changed): (Vec<_>, Vec<_>) =
-            own.iter().partition(|forward| others.contains(forward));
-        let (others_kept, others_changed): (Vec<_>, Vec<_>) =
-            others.iter().partition(|forward| own.contains(forward));
-        changed.extend(others_changed);
-        // In another order, the same directives could take other names.
-        (own_kept == others_kept).then_some(changed)
-    }
-}
-
-/// Returns what remains of two lists without the items that both start or end with.
-fn without_common_ends<'l, T: PartialEq>(
-    mut one: &'l [T],
-    mut other: &'l [T],
-) -> (&'l [T], &'l [T]) {
-    while let ([first, rest @ ..], [other_first, other_rest @ ..]) = (one, other)
-        && first == other_first
-    {
-        (one, other) = (rest, other_rest);
-    }
-    while let ([rest @ .., last], [other_rest @ .., other_last]) = (one, other)
-        && last == other_last
-    {
-        (one, other) = (rest, other_rest);
-    }
-    (one, other)
 }
 
 impl RetainedCaches {
@@ -108,26 +69,22 @@ impl RetainedCaches {
         Some(&kept.cache)
     }
 
-    /// Fills the new `cache` for `key` with the answers that a change of `forward` directives has not outdated.
-    fn pass_on(&self, key: &CacheIdentity, cache: &forward::ResponseCache) {
-        // Of several blocks with the same zones and view, it is not known which one this succeeds.
-        let same_zones = self.0.get(&key.zones).into_iter().flatten();
-        let candidates: Vec<_> = same_zones
-            .filter(|kept| kept.key.view == key.view)
-            .collect();
-        if let [kept] = candidates[..]
-            && let Some(changed) = key.changed_forwards(&kept.key)
-        {
-            cache.inherit(&kept.cache, &changed);
-        }
+    /// Returns the resolver whose cache differs from that for `key` only in its `forward` directives.
+    fn predecessor(&self, key: &CacheIdentity) -> Option<&forward::Resolver> {
+        // Its answers came from equal directives, so it does not matter if it is that of a similar block.
+        self.0
+            .get(&key.zones)?
+            .iter()
+            .find(|kept| kept.key.view == key.view && kept.key.directive == key.directive)
+            .map(|kept| &kept.resolver)
     }
 
-    fn insert(&mut self, key: CacheIdentity, cache: Arc<forward::ResponseCache>) {
+    fn insert(&mut self, kept: RetainedCache) {
         let same_zones = self
             .0
-            .entry(Arc::clone(&key.zones))
+            .entry(Arc::clone(&kept.key.zones))
             .or_insert_with(|| Vec::with_capacity(1));
-        same_zones.push(RetainedCache { key, cache });
+        same_zones.push(kept);
     }
 }
 
@@ -146,7 +103,7 @@ pub(super) fn active_stanzas(services: &SharedServices) -> Arc<forward::Previous
 }
 
 /// Builds the cache and upstreams of a block, which run until `tasks` are cancelled. The cache is
-/// reused from `before` if possible, and is added to `next`. Returns `None` if the block has no
+/// reused from `before` as far as possible, and is added to `next`. Returns `None` if the block has no
 /// `forward` directive.
 pub(super) async fn build_resolver(
     block: &ServerBlock,
@@ -175,13 +132,25 @@ pub(super) async fn build_resolver(
     let starting = async move { forward::UnstartedForwardStanza::start(prepared, &previous).await };
     let stanzas = queries.spawn(starting).await?;
 
-    let cache = block.cache.as_ref().map(|directive| {
-        let key = CacheIdentity::new(block, zones, &directive.value);
-        let cache = reuse_or_create_cache(&key, block, before, &context);
-        next.insert(key, Arc::clone(&cache));
-        cache
+    let Some(directive) = &block.cache else {
+        return Ok(Some(forward::Resolver::new(None, stanzas, &context)));
+    };
+    let key = CacheIdentity::new(block, zones, &directive.value);
+    let before = (!directive.flush_on_reload).then_some(before);
+    let reused = before.and_then(|before| before.get(&key));
+    let cache = reused.map_or_else(|| create_cache(&key, block, &context), Arc::clone);
+    let resolver = forward::Resolver::new(Some(Arc::clone(&cache)), stanzas, &context);
+    if reused.is_none()
+        && let Some(predecessor) = before.and_then(|before| before.predecessor(&key))
+    {
+        resolver.inherit_answers(predecessor);
+    }
+    next.insert(RetainedCache {
+        key,
+        cache,
+        resolver: resolver.clone(),
     });
-    Ok(Some(forward::Resolver::new(cache, stanzas, &context)))
+    Ok(Some(resolver))
 }
 
 /// Prepares each `forward` directive of a block on the runtime `queries`, without starting it.
@@ -207,19 +176,11 @@ async fn prepare_stanzas(
     Ok(stanzas)
 }
 
-/// Returns the cache from before the reload if its configuration is unchanged and `flush_on_reload`
-/// is off, otherwise a new cache, which may start with some of its answers.
-fn reuse_or_create_cache(
+fn create_cache(
     key: &CacheIdentity,
     block: &ServerBlock,
-    before: &RetainedCaches,
     context: &forward::ForwardContext,
 ) -> Arc<forward::ResponseCache> {
-    if !key.directive.flush_on_reload
-        && let Some(kept) = before.get(key)
-    {
-        return Arc::clone(kept);
-    }
     let port = block.keys.first().map_or(0, |key| key.value.port);
     let zones: Vec<String> = key.directive.zones.iter().map(Name::to_string).collect();
     let labels = forward::CacheMetricLabels {
@@ -227,54 +188,5 @@ fn reuse_or_create_cache(
         zones: zones.join(","),
         view: key.view.clone(),
     };
-    let cache = forward::ResponseCache::new(key.directive.clone(), &labels, context);
-    if !key.directive.flush_on_reload {
-        before.pass_on(key, &cache);
-    }
-    cache
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Returns the zones of the directives that differ between two lists, each of which is given by its zones.
-    fn changed(before: &str, after: &str) -> Option<String> {
-        let [before, after] = [before, after].map(|zones| CacheIdentity {
-            zones: Arc::default(),
-            view: String::new(),
-            directive: forward::CacheConfig::default(),
-            forwards: zones
-                .split_whitespace()
-                .map(|zone| forward::ForwardConfig {
-                    from: zone.parse().unwrap(),
-                    ..forward::ForwardConfig::default()
-                })
-                .collect(),
-        });
-        let changed = after.changed_forwards(&before)?;
-        Some(
-            changed
-                .iter()
-                .map(|forward| forward.from.to_string())
-                .collect(),
-        )
-    }
-
-    #[test]
-    fn only_added_and_removed_directives_outdate_answers() {
-        assert_eq!(changed("a b c .", "x a c y .").as_deref(), Some("x.y.b."));
-    }
-
-    #[test]
-    fn directives_in_another_order_outdate_all_answers() {
-        assert_eq!(changed("x.a a .", "a x.a ."), None);
-    }
-
-    #[test]
-    fn a_long_list_is_compared_only_if_a_short_part_of_it_has_changed() {
-        let list: String = (0..1_000).map(|number| format!("z{number} ")).collect();
-        assert_eq!(changed(&list, &format!("{list} a")).as_deref(), Some("a."));
-        assert_eq!(changed(&list, &format!("a {list} b")), None);
-    }
+    forward::ResponseCache::new(key.directive.clone(), &labels, context)
 }

@@ -2,11 +2,13 @@
 
 use std::sync::Arc;
 
-use portolan_config::ValidatedConfig;
-use portolan_forward::{ForwardStanza, StanzaBuildError, UpstreamChoice, stanza_for_choice};
+use portolan_config::{ServerBlock, ServerBlockScheme, ValidatedConfig};
+use portolan_forward::{ForwardStanza, UpstreamChoice, UpstreamConfig, stanza_for_choice};
+use portolan_host_network::is_own_address;
 use portolan_household::upstreams::KnownUpstreams;
 use portolan_inspection::upstreams::AppliedUpstreams;
 use portolan_problems::{Problem, ProblemKind};
+use portolan_server::{ListenAddr, bind};
 use portolan_state::{RecoveryFile, SettingsSnapshot};
 use tokio::sync::watch;
 
@@ -25,8 +27,8 @@ pub(super) struct UpstreamFollower {
     file: Arc<RecoveryFile<KnownUpstreams>>,
     /// The content of the file, or `None` before it has been read.
     stored: Option<KnownUpstreams>,
-    /// The choices with which the active configuration was built.
-    active: Vec<UpstreamChoice>,
+    /// Whether the last attempt to write the file has failed.
+    has_failed_to_store: bool,
 }
 
 /// The choices for one build of a configuration.
@@ -45,7 +47,7 @@ impl UpstreamFollower {
             snapshots: services.settings.subscribe(),
             file: Arc::new(RecoveryFile::new(&services.state_directory, FILE_NAME)),
             stored: None,
-            active: Vec::new(),
+            has_failed_to_store: false,
         }
     }
 
@@ -72,6 +74,7 @@ impl Supervisor {
         let Some(config) = applied.config else {
             return;
         };
+        self.recall_upstreams().await;
         if applied.choices != self.services.upstreams.choices() {
             self.change_upstreams(config).await;
         }
@@ -81,17 +84,11 @@ impl Supervisor {
 
     /// Tries again to apply the choices that this host could not run, and updates their problems.
     pub(super) async fn inspect_upstreams(&mut self) {
-        match self.services.upstreams.applied() {
-            AppliedUpstreams {
-                config: Some(config),
-                failure: Some(_),
-                ..
-            } => self.change_upstreams(config).await,
-            AppliedUpstreams {
-                config: Some(_), ..
-            } => self.report_remembered_upstreams(),
-            AppliedUpstreams { config: None, .. } => {}
+        let applied = self.services.upstreams.applied();
+        if let (Some(config), Some(_)) = (applied.config, applied.failure) {
+            self.change_upstreams(config).await;
         }
+        self.follow_upstreams().await;
     }
 
     /// Decides with which choices `config` is built.
@@ -109,12 +106,12 @@ impl Supervisor {
 
         // A setting from another host must not keep this one from starting.
         plan.wanted = self.services.upstreams.choices();
+        let active = self.services.upstreams.applied().active;
         for choice in &plan.wanted {
             let Err(error) = self.check_choice(config, choice).await else {
                 plan.usable.push(choice.clone());
                 continue;
             };
-            let active = &self.upstreams.active;
             let previous = active.iter().find(|active| active.zone == choice.zone);
             if let Some(previous) = previous
                 && self.check_choice(config, previous).await.is_ok()
@@ -131,7 +128,6 @@ impl Supervisor {
         let config = config
             .takes_upstream_settings()
             .then(|| Arc::new(config.clone()));
-        self.upstreams.active.clone_from(&plan.usable);
         if config.is_some() {
             self.store_known_upstreams().await;
         } else {
@@ -140,13 +136,15 @@ impl Supervisor {
         self.publish_upstreams(AppliedUpstreams {
             config,
             choices: plan.wanted.clone(),
+            active: plan.usable.clone(),
             failure: plan.failure.clone(),
         });
     }
 
     async fn change_upstreams(&mut self, config: Arc<ValidatedConfig>) {
         let mut plan = self.plan_upstreams(&config).await;
-        if plan.usable != self.upstreams.active {
+        let active = self.services.upstreams.applied().active;
+        if plan.usable != active {
             match Box::pin(self.install_with(&config, &plan, START_LOAD_TIMEOUT)).await {
                 Ok(_zones) => {
                     return tracing::info!(plugin = "forward", "the upstreams have changed");
@@ -157,16 +155,18 @@ impl Supervisor {
         self.publish_upstreams(AppliedUpstreams {
             config: Some(config),
             choices: plan.wanted,
+            active,
             failure: plan.failure,
         });
     }
 
-    /// Fails if this host lacks what a choice needs, such as an interface or the certificates of the CAs.
+    /// Fails if this host lacks what a choice needs, such as an interface or the certificates of the CAs, or if
+    /// it is one of the servers itself.
     async fn check_choice(
         &self,
         config: &ValidatedConfig,
         choice: &UpstreamChoice,
-    ) -> Result<(), StanzaBuildError> {
+    ) -> anyhow::Result<()> {
         if config.choice_override(&choice.zone).is_some() {
             return Ok(());
         }
@@ -174,7 +174,13 @@ impl Supervisor {
             .services
             .forwarding
             .context_for_own_lookups(&self.services.tasks);
-        for (_, template) in config.blocks_with_upstream_settings() {
+        for (block, template) in config.blocks_with_upstream_settings() {
+            for upstream in choice.servers.upstreams() {
+                anyhow::ensure!(
+                    !listens_at(block, &upstream),
+                    "{upstream} is this server itself"
+                );
+            }
             ForwardStanza::prepare([], stanza_for_choice(template, choice), &context).await?;
         }
         Ok(())
@@ -193,7 +199,12 @@ impl Supervisor {
         }
         let file = Arc::clone(&self.upstreams.file);
         let read = tokio::task::spawn_blocking(move || file.read()).await;
-        let known = read.ok().flatten().unwrap_or_default();
+        let known = read.ok().flatten();
+        // Without its usual capabilities, root cannot enter the directory of the final user.
+        if known.is_none() && self.services.state_directory.is_held() {
+            return;
+        }
+        let known = known.unwrap_or_default();
         self.services.upstreams.recall(known.clone());
         self.upstreams.stored = Some(known);
     }
@@ -206,11 +217,19 @@ impl Supervisor {
             return;
         }
 
-        // After a failure, the next change tries again. The settings report a directory that cannot be written.
-        self.upstreams.stored = Some(known.clone());
         let file = Arc::clone(&self.upstreams.file);
-        if let Ok(Err(error)) = tokio::task::spawn_blocking(move || file.write(&known)).await {
-            tracing::warn!(plugin = "forward", %error, "cannot store the last known upstreams");
+        let written = tokio::task::spawn_blocking(move || file.write(&known).map(|()| known)).await;
+        let had_failed = std::mem::replace(&mut self.upstreams.has_failed_to_store, true);
+        match written {
+            Ok(Ok(known)) => {
+                self.upstreams.stored = Some(known);
+                self.upstreams.has_failed_to_store = false;
+            }
+            // The next inspection tries again. The settings report a directory that cannot be written.
+            Ok(Err(error)) if !had_failed => {
+                tracing::warn!(plugin = "forward", %error, "cannot store the last known upstreams");
+            }
+            _ => {}
         }
     }
 
@@ -221,6 +240,23 @@ impl Supervisor {
         self.problems
             .replace(REMEMBERED, is_remembered.then(remembered));
     }
+}
+
+/// Returns whether `block` gets the queries that are sent to `upstream`.
+fn listens_at(block: &ServerBlock, upstream: &UpstreamConfig) -> bool {
+    let UpstreamConfig::Addr(address) = upstream else {
+        return false;
+    };
+    let takes_address = |listener: &ListenAddr| match listener.ip {
+        Some(ip) if !ip.is_unspecified() => ip == address.ip(),
+        _ => address.ip().is_loopback() || is_own_address(address.ip()),
+    };
+    block
+        .keys
+        .iter()
+        .filter(|key| key.scheme == ServerBlockScheme::Dns && key.port == address.port())
+        .flat_map(|key| bind::listeners(&block.bind, key.scheme, key.port))
+        .any(|listeners| listeners.keys().any(takes_address))
 }
 
 fn not_applied(cause: &str) -> Problem {

@@ -4,7 +4,7 @@ use portolan_config::DirectivePlace;
 use portolan_corefile::source::LocalDataKind;
 use portolan_forward::UpstreamStatus;
 use portolan_pool::POOL;
-use portolan_proto::Rtype;
+use portolan_proto::{Name, Rtype};
 use portolan_server::{PassReason, QueryTrace, QueryTraceResult, TraceStepOutcome, allow_private};
 use portolan_table::TableLayerId;
 
@@ -78,7 +78,7 @@ pub(crate) fn steps(
     for (name, written) in &block.stages {
         let is_repeated = steps.last().is_some_and(|step| step.step == *name);
         let kind = QueryStepKind::classify(block, name);
-        let answering = block.answering_location(name, trace);
+        let mut answering = block.answering_location(name, trace);
         let summary = match kind {
             QueryStepKind::Layers if !is_repeated => {
                 let (result, text) = local_summary(collected, trace, block, name, is_answered);
@@ -99,7 +99,23 @@ pub(crate) fn steps(
             QueryStepKind::Cache => cache_summary(trace, is_over),
             QueryStepKind::Forward => {
                 stanza += 1;
-                forward_summary(trace, stanza - 1, is_over)
+                let summary = forward_summary(trace, stanza - 1, is_over);
+                let chosen = block.chosen_stanza(stanza - 1);
+                let is_idle = matches!(
+                    summary.0,
+                    ExplanationStepResult::Skipped | ExplanationStepResult::NotReached
+                );
+                // The zones of the settings have no lines that a reader would look for.
+                if is_idle
+                    && chosen
+                        .is_some_and(|stanza| !stanza.forwarded_zones().contains(&Name::root()))
+                {
+                    continue;
+                }
+                if chosen.is_some() {
+                    answering = Some("settings".to_owned());
+                }
+                summary
             }
             QueryStepKind::Dns64
                 if collected.facts.rtype == Rtype::AAAA && trace.effective_type == Rtype::A =>
@@ -137,7 +153,9 @@ pub(crate) fn steps(
             _ => false,
         };
         let location = match kind {
-            QueryStepKind::Forward => block.forward_location(stanza - 1, &trace.effective_name),
+            QueryStepKind::Forward => {
+                answering.or_else(|| block.forward_location(stanza - 1, &trace.effective_name))
+            }
             _ => answering.or_else(|| pool_location(collected, block, name)),
         };
         steps.push(ExplanationStep {

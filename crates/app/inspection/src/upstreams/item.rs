@@ -49,7 +49,13 @@ impl ChosenUpstreams {
     pub fn item(&self, choice: &UpstreamChoice) -> UpstreamSettingItem {
         let reason = self
             .override_of(&choice.zone)
-            .map(|cause| override_reason(&cause, &choice.zone));
+            .map(|cause| override_reason(&cause, &choice.zone))
+            .or_else(|| {
+                let applied = self.applied();
+                let has_failed = applied.failure.is_some() && !applied.active.contains(choice);
+                has_failed
+                    .then(|| "it cannot be applied here, as portolan status explains".to_owned())
+            });
         UpstreamSettingItem {
             zone: choice.zone.to_string(),
             servers: choice.servers.to_shown(),
@@ -63,7 +69,7 @@ impl ChosenUpstreams {
 /// Returns the clause that says why servers for `zone` have no effect on a host.
 pub fn override_reason(cause: &ChoiceOverride, zone: &UpstreamZone) -> String {
     match cause {
-        ChoiceOverride::NotAsked => "its forward directive lacks the line settings".to_owned(),
+        ChoiceOverride::NotAsked => "its forward directive lacks the line \"settings\"".to_owned(),
         ChoiceOverride::Variable => "its variable UPSTREAMS is set".to_owned(),
         ChoiceOverride::Line(position) => {
             format!(

@@ -29,7 +29,7 @@ pub(super) fn ignored_settings(
     let problem = Problem::new(IGNORES_SETTINGS, lacks, title)
         .with_detail("It keeps the settings, but forwards as its own Corefile says.")
         .with_remedy(format!(
-            "Upgrade {lacks} if it runs an earlier release, and add the line settings to its `forward .` \
+            "Upgrade {lacks} if it runs an earlier release, and add the line `settings` to its `forward .` \
              directive."
         ));
     Some(problem)

@@ -114,10 +114,12 @@ impl CacheStore {
         dropped.into_inner()
     }
 
-    /// Adds the entries of `other` whose names are `wanted`. Both stores share them afterwards.
-    pub(super) fn copy_from(&self, other: &Self, wanted: &dyn Fn(&Name) -> bool) {
-        for (key, entry) in other.entries.iter().filter(|(key, _)| wanted(&key.name)) {
-            self.entries.insert(key, entry);
+    /// Adds the entries of `other` whose questions are `wanted`. Both stores share them afterwards.
+    pub(super) fn copy_from(&self, other: &Self, wanted: &mut dyn FnMut(&Name, Rtype) -> bool) {
+        for (key, entry) in other.entries.iter() {
+            if wanted(&key.name, key.parameters.qtype) {
+                self.entries.insert(key, entry);
+            }
         }
     }
 

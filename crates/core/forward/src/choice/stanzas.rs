@@ -86,6 +86,8 @@ pub fn stanza_for_choice(
         merged: names
             .map(|name| Located::new(name, &template.position))
             .collect(),
+        // A router has all types of names in its own domain.
+        only_device_questions: choice.is_router && !matches!(choice.zone, UpstreamZone::Domain(_)),
         allow_from: template.allow_from.clone(),
         local_zones: template.local_zones.clone(),
         private_zones: template.private_zones.clone(),

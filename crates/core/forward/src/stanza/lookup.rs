@@ -54,10 +54,23 @@ pub(crate) async fn addresses(
         Ok(Err(error)) => reasons.push(format!("the system's resolver: {error}")),
         Err(_) => reasons.push("the system's resolver: i/o timeout".to_owned()),
     }
-    for stanza in &upstreams {
+    match through_upstreams(&name, port, &upstreams).await {
+        Ok(found) => Ok(found),
+        Err(more) => Err([reasons, more].concat().join("; ")),
+    }
+}
+
+/// Looks up a host only at `upstreams`, which are those of [`BootstrapServers`]. The error has the reason of each.
+pub(super) async fn through_upstreams(
+    name: &Name,
+    port: u16,
+    upstreams: &[Vec<Arc<Upstream>>],
+) -> Result<HostAddresses, Vec<String>> {
+    let mut reasons = Vec::new();
+    for stanza in upstreams {
         let mut results: FuturesUnordered<_> = stanza
             .iter()
-            .map(|it| query_upstream(it, &name, port))
+            .map(|it| query_upstream(it, name, port))
             .collect();
         while let Some(result) = results.next().await {
             match result {
@@ -66,7 +79,7 @@ pub(crate) async fn addresses(
             }
         }
     }
-    Err(reasons.join("; "))
+    Err(reasons)
 }
 
 /// Queries an upstream over its own transport for the IPv4 and IPv6 addresses of `name`. Succeeds

@@ -5,23 +5,25 @@
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::future::join_all;
-use portolan_proto::{Class, Message, Name, Rcode, Rtype, Section, is_reverse};
+use portolan_client::look_up;
+use portolan_proto::{Class, Message, Name, Qname, Rcode, Rtype, Section, is_reverse};
 use portolan_runtime::Tasks;
 use prometheus::Registry;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 use tokio_util::sync::DropGuard;
 
-use super::lookup::{BootstrapServers, address};
+use super::lookup::{BootstrapServers, address, through_upstreams};
 use super::maintenance::{UnstartedForwardStanza, lookup_upstreams};
 use super::origin::{UpstreamAddressSource, targets};
 use super::{ForwardStanza, build_upstreams};
 use crate::upstream::Upstream;
 use crate::upstream::exchange::is_usable_rcode;
 use crate::{
-    ForwardConfig, ForwardContext, ForwardMetrics, NeighborNetworks, Question, StanzaBuildError,
-    TOTAL_BUDGET, UpstreamConfig, UpstreamZone,
+    ForwardConfig, ForwardContext, ForwardMetrics, LoopWatch, NeighborNetworks, Question,
+    StanzaBuildError, TOTAL_BUDGET, UpstreamConfig, UpstreamZone, is_private_local_name,
 };
 
 /// The servers of a directive, ready to be asked.
@@ -29,6 +31,7 @@ use crate::{
 pub struct UpstreamTrial {
     /// The first zone of the directive.
     zone: Name,
+    read_timeout: Duration,
     servers: Vec<TrialServer>,
     _cancel_on_drop: DropGuard,
 }
@@ -68,6 +71,12 @@ pub enum TrialOutcome {
 /// Names that have an address on the Internet, and that no filter has a reason to block.
 const KNOWN_HOSTS: [&str; 2] = ["example.com", "a.root-servers.net"];
 
+const LOST_AT_START: &str = "could not be looked up after a restart, because this host would ask itself \
+                             (write its address, as in tls://ADDRESS%NAME)";
+
+/// The time in which a query of the system's resolver arrives here, if it does.
+const SYSTEM_RESOLVER_WAIT: Duration = Duration::from_secs(1);
+
 impl UpstreamTrial {
     /// Looks up the host names of the servers in `config`, as it would be done in a block with the
     /// directives `block`.
@@ -79,6 +88,7 @@ impl UpstreamTrial {
         config: &ForwardConfig,
         block: &[ForwardConfig],
         neighbors: &NeighborNetworks,
+        loop_watch: &LoopWatch,
     ) -> Result<Self, StanzaBuildError> {
         let tasks = Tasks::default();
         let cancel_on_drop = tasks.cancel_on_drop();
@@ -111,7 +121,10 @@ impl UpstreamTrial {
             resolver: config.resolver.clone(),
             upstreams: lookup_upstreams(&weak_siblings, name),
         };
-        join_all(origins.iter_mut().map(|origin| origin.check(&bootstrap))).await;
+        let (_, stranded) = tokio::join!(
+            join_all(origins.iter_mut().map(|origin| origin.check(&bootstrap))),
+            hosts_lost_at_start(&hosts, &bootstrap, loop_watch),
+        );
 
         let first_backup = origins.len() - config.backup_count;
         let servers = config
@@ -122,11 +135,17 @@ impl UpstreamTrial {
             .map(|(index, (server, origin))| TrialServer {
                 config: server.clone(),
                 is_backup: index >= first_backup,
-                upstreams: upstreams_of(origin, &forward),
+                upstreams: upstreams_of(origin, &forward).and_then(|upstreams| {
+                    match server.host_name() {
+                        Some(host) if stranded.contains(&host) => Err(LOST_AT_START.to_owned()),
+                        _ => Ok(upstreams),
+                    }
+                }),
             })
             .collect();
         Ok(Self {
             zone: config.from.clone(),
+            read_timeout: config.read_timeout.min(TOTAL_BUDGET),
             servers,
             _cancel_on_drop: cancel_on_drop,
         })
@@ -174,13 +193,23 @@ impl UpstreamTrial {
     /// Asks the first server for the name of an address.
     pub async fn name_of(&self, address: IpAddr) -> Option<Name> {
         let upstream = self.servers.first()?.upstreams.as_ref().ok()?.first()?;
-        let response = ask(upstream, &Name::reverse(address), Rtype::PTR)
+        let response = self
+            .ask(upstream, &Name::reverse(address), Rtype::PTR)
             .await
             .ok()?;
         response
             .records()
             .find(|record| record.section == Section::Answer && record.rtype == Rtype::PTR)?
             .rdata_name()
+    }
+
+    /// Sends a query, and waits as long as for that of a client. The error is a predicate.
+    async fn ask(&self, upstream: &Upstream, name: &Name, qtype: Rtype) -> Result<Message, String> {
+        let question = Question::new(name, qtype, Class::IN);
+        let response = upstream
+            .query(&question, Instant::now() + self.read_timeout)
+            .await;
+        response.map_err(|error| format!("{} ({})", error.cause.symptom(), error.cause))
     }
 
     async fn test(&self, upstream: &Upstream, markers: &[Name]) -> TrialOutcome {
@@ -190,18 +219,18 @@ impl UpstreamTrial {
             } else {
                 Rtype::A
             };
-            ask(upstream, name, qtype)
+            self.ask(upstream, name, qtype)
         }));
 
         if self.zone.is_root() {
             let hosts: Vec<Name> = KNOWN_HOSTS.iter().flat_map(|host| host.parse()).collect();
-            let for_hosts = join_all(hosts.iter().map(|host| ask(upstream, host, Rtype::A)));
+            let for_hosts = join_all(hosts.iter().map(|host| self.ask(upstream, host, Rtype::A)));
             let (responses, _) = tokio::join!(for_hosts, for_unknown);
             for_all_hosts(responses.into_iter().map(judge_known_host).collect())
         } else {
             // The zone for the names without a dot has no apex to ask for.
             let has_apex = !crate::single_label::is_zone(&self.zone);
-            let apex = has_apex.then(|| ask(upstream, &self.zone, Rtype::SOA));
+            let apex = has_apex.then(|| self.ask(upstream, &self.zone, Rtype::SOA));
             let (for_apex, responses) = tokio::join!(join_all(apex), for_unknown);
             best(for_apex.into_iter().chain(responses).map(judge))
         }
@@ -236,6 +265,40 @@ fn for_all_hosts(mut outcomes: Vec<TrialOutcome>) -> TrialOutcome {
     best(outcomes)
 }
 
+/// Returns the `hosts` that resolve now only because the upstreams that are being replaced still run.
+async fn hosts_lost_at_start(
+    hosts: &[Name],
+    bootstrap: impl Fn(&Name) -> BootstrapServers,
+    loop_watch: &LoopWatch,
+) -> Vec<Name> {
+    let lookups = hosts.iter().map(async |host| {
+        let servers = bootstrap(host);
+        let needs_upstream =
+            servers.resolver.is_empty() && !is_private_local_name([], &Qname::from(host), Rtype::A);
+        let is_lost = needs_upstream
+            && through_upstreams(host, 0, &servers.upstreams)
+                .await
+                .is_err();
+        is_lost.then(|| host.clone())
+    });
+    let lost: Vec<_> = join_all(lookups).await.into_iter().flatten().collect();
+    if !lost.is_empty() && host_asks_itself(loop_watch).await {
+        lost
+    } else {
+        Vec::new()
+    }
+}
+
+/// Returns whether the system's resolver leads to this server, directly or through others.
+async fn host_asks_itself(loop_watch: &LoopWatch) -> bool {
+    let markers = UpstreamTrial::markers(&UpstreamZone::Public);
+    loop_watch.watch(&markers);
+    for marker in &markers {
+        drop(timeout(SYSTEM_RESOLVER_WAIT, look_up(&marker.to_string(), 0)).await);
+    }
+    loop_watch.finish(&markers)
+}
+
 fn upstreams_of(
     origin: &UpstreamAddressSource,
     stanza: &ForwardStanza,
@@ -247,15 +310,6 @@ fn upstreams_of(
             Ok(build_upstreams(&targets, &[], &stanza.settings))
         }
     }
-}
-
-/// Sends a query, and waits as long as a client's query would. The error is a predicate.
-async fn ask(upstream: &Upstream, name: &Name, qtype: Rtype) -> Result<Message, String> {
-    let question = Question::new(name, qtype, Class::IN);
-    let response = upstream
-        .query(&question, Instant::now() + TOTAL_BUDGET)
-        .await;
-    response.map_err(|error| format!("{} ({})", error.cause.symptom(), error.cause))
 }
 
 fn judge(response: Result<Message, String>) -> TrialOutcome {

@@ -1,6 +1,6 @@
 //! Chooses the servers for public names and for zones.
 
-use portolan_forward::{UpstreamChoice, UpstreamZone};
+use portolan_forward::UpstreamChoice;
 use portolan_state::MAX_VALUE_BYTES;
 
 use super::Draft;
@@ -22,9 +22,12 @@ impl Draft {
         Ok(())
     }
 
-    /// Leaves a zone to the Corefile again.
-    pub fn reset_upstreams(&mut self, zone: &UpstreamZone) {
-        self.household.upstream_zones.remove(zone);
-        self.delete(upstreams::key(zone));
+    /// Leaves the zone of a choice to the Corefile again.
+    pub fn reset_upstreams(&mut self, choice: &UpstreamChoice) {
+        // A choice that is only remembered has no key whose deletion would reach the other members.
+        if !self.household.upstream_zones.remove(&choice.zone) {
+            self.store(&Setting::Upstreams(choice.clone()), None);
+        }
+        self.delete(upstreams::key(&choice.zone));
     }
 }
