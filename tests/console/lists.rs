@@ -97,6 +97,8 @@ fn responses_match_the_openapi_description() -> anyhow::Result<()> {
             path if path.starts_with("/queries") => continue,
             // These need a cluster; see `gossip::absence`.
             path if path.starts_with("/members/") => continue,
+            // These need a Corefile with `settings`; see `upstreams::api`.
+            path if path.starts_with("/upstreams/") => continue,
             // The event stream never ends.
             "/events" => continue,
             _ => "",

@@ -48,7 +48,7 @@ SERVICES = ["YouTube", "TikTok", "Roblox", "Minecraft"]
 DEVICES = ["television", "laptop", "kids-tablet", "phone", "game-console", "speaker", None, None]
 # The relative number of queries in each hour of the day.
 DAY = [3, 2, 2, 2, 2, 3, 6, 12, 10, 7, 6, 7, 9, 8, 9, 12, 15, 17, 20, 23, 21, 15, 9, 5]
-PAGES = ["", "containers", "clients", "block", "lists", "group?name=default", "queries?limit=15", "records", "cluster", "backup", "tokens", "api", "a/b"]
+PAGES = ["", "containers", "clients", "block", "lists", "group?name=default", "queries?limit=15", "records", "cluster", "upstreams", "backup", "tokens", "api", "a/b"]
 FULL_PAGES = PAGES[:-3] + ["?period=10m", "?period=7d", "?period=90d", "client?client=television", "client?client=192.168.1.26"]
 FULL_PAGES += ["group?name=kids", "list?name=ads", "explain?name=ads.example.net&client=television"]
 

@@ -56,7 +56,7 @@ fn every_link_of_every_page_leads_somewhere() -> anyhow::Result<()> {
         let path = format!("/{}", link.trim_start_matches('.'));
         let answer = http::request(port, "GET", &path, &[])?;
         // These pages need a login, so their links lead to the login page.
-        let expected = if matches!(&*link, "clients" | "backup" | "tokens") {
+        let expected = if matches!(&*link, "clients" | "backup" | "tokens" | "upstreams") {
             401
         } else {
             200

@@ -127,6 +127,7 @@ fn each_form_of_an_upstream_gives_a_valid_corefile_or_a_note() -> anyhow::Result
         '[2001:db8::2]:5353', https://c.example.org/profile, sdns://AQ, '192.0.2.1 {$HOME}', '[/a b/]192.0.2.1']";
     let import = run_with_input(&["import", "adguard-home", "-"], &[], text)?;
     let expected = "forward . {$UPSTREAMS:https://a.example.org tls://b.example.org tls://2001:db8::1 [2001:db8::2]:5353 https://c.example.org/profile} {
+        settings
         policy fastest
         expire 2m
         resolver 192.0.2.53 2001:db8::53";
