@@ -28,8 +28,8 @@ fn the_routes_change_the_settings_as_their_description_says() -> anyhow::Result<
     };
 
     post("set", "", 400)?;
-    post("set", "servers=127.0.0.300", 400)?;
-    post("router", "address=the+router", 400)?;
+    post("set", "servers=tsl://127.0.0.1", 400)?;
+    post("router", "address=127.0.0.1:99999", 400)?;
     post("set", &format!("servers={}", free_address()), 422)?;
     ensure!(host.stored()?.is_empty());
 

@@ -40,6 +40,11 @@ fn chosen_servers_outlive_a_reload_and_a_restart_until_they_are_reset() -> anyho
     )?;
     host.ensure_answers(&[(WWW, "192.0.2.2")])?;
     host.server.await_count("the upstreams have changed", 1)?;
+    let record = host
+        .server
+        .process
+        .wait_for_line("upstream settings changed")?;
+    ensure_has(&record, &["author", &chosen])?;
     let table = host.output("upstreams")?;
     ensure_has(&table, &[&chosen])?;
     ensure!(!table.contains(&original.addr().to_string()), "{table}");
@@ -107,7 +112,11 @@ fn each_zone_goes_to_its_own_servers_and_is_reset_by_itself() -> anyhow::Result<
     host.restart()?;
     host.ensure_answers(&answers)?;
     let zones = ["lab.office.example.org", "10.8.0.0/22", "single-label"];
-    ensure_has(&host.output("upstreams")?, &zones)?;
+    let table = host.output("upstreams")?;
+    ensure_has(&table, &zones)?;
+    ensure_has(&table, &[&format!("{} (only ", office.addr())])?;
+    let explanation = one_line(&host.run("explain mail.office.example.org", "")?);
+    ensure_has(&explanation, &["settings"])?;
 
     host.output("upstreams reset --zone lab.office.example.org")?;
     host.output("upstreams reset --zone 10.8.0.0/22")?;

@@ -2,7 +2,7 @@
 
 use std::fs::{self, Permissions};
 use std::net::UdpSocket;
-use std::os::unix::fs::PermissionsExt as _;
+use std::os::unix::fs::{PermissionsExt as _, chown};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
@@ -11,16 +11,18 @@ use std::time::Duration;
 use anyhow::ensure;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::Query;
-use portolan_testkit::process::Signal;
+use portolan_testkit::process::{ProcessBuilder, Signal};
 use portolan_testkit::program::require_root;
 use portolan_testkit::wait::pause;
 use serde_json::json;
 
-use super::host::{Host, WWW, forward, names_seen, resolver};
+use super::host::{Host, WWW, ensure_has, forward, names_seen, resolver};
+use super::house::Machine::{Attic, Nas};
+use super::house::{GOOGLE, House, QUAD9};
 use crate::backup::fixture::file_with;
+use crate::cli::fixture::BINARY;
 use crate::deploy::files::files_below;
 use crate::dns::upstream::ScriptedUpstream;
-use crate::support::portolan;
 
 const DAMAGE: &str = "not a database";
 
@@ -33,6 +35,7 @@ const CHOSEN: [(&str, &str); 2] = [(WWW, "192.0.2.2"), (OFFICE, "192.0.2.3")];
 fn the_last_known_upstreams_apply_while_the_settings_are_damaged() -> anyhow::Result<()> {
     let servers = Servers::start()?;
     let mut host = Host::forwarding_to(&servers.replaced)?;
+    let earlier = host.run("backup -", "")?.stdout;
     servers.choose(&host)?;
     let backup = host.run("backup -", "")?.stdout;
     host.server.end()?;
@@ -43,6 +46,8 @@ fn the_last_known_upstreams_apply_while_the_settings_are_damaged() -> anyhow::Re
     host.server.end()?;
     servers.ensure_remembered(&mut host)?;
 
+    let preview = host.run("restore - --dry-run", &earlier)?;
+    ensure_has(&preview.stdout, &["last known"])?;
     host.run("restore -", &backup)?.ensure_code(0)?;
     host.await_cleared("upstreams_remembered")?;
     servers.ensure_used(&host)
@@ -66,6 +71,29 @@ fn the_last_known_upstreams_outlive_a_crash_and_deleted_settings_until_a_reset()
     host.output("upstreams reset --zone office.example.org")?;
     host.ensure_answers(&[(OFFICE, "192.0.2.1")])?;
     host.await_cleared("upstreams_remembered")
+}
+
+#[test]
+#[ignore = "needs namespaces, ip"]
+fn a_reset_reaches_a_member_that_only_remembers_the_setting() -> anyhow::Result<()> {
+    let house = House::start()?;
+    let mut hosts = [house.home(Nas)?, house.home(Attic)?];
+    hosts[0].output("upstreams set google")?;
+    hosts[1].await_answers(&[(WWW, GOOGLE.answer)])?;
+    for host in &mut hosts {
+        host.server.end()?;
+        databases(host)?.iter().try_for_each(fs::remove_file)?;
+    }
+    for host in &mut hosts {
+        host.start_again()?;
+        host.ensure_answers(&[(WWW, GOOGLE.answer)])?;
+    }
+
+    hosts[0].output("upstreams reset")?;
+    for host in &hosts {
+        host.await_answers(&[(WWW, QUAD9.answer)])?;
+    }
+    Ok(())
 }
 
 #[test]
@@ -96,9 +124,14 @@ fn an_older_automatic_backup_does_not_bring_a_replaced_provider_back() -> anyhow
 fn a_server_that_starts_as_root_has_the_chosen_servers_before_it_answers() -> anyhow::Result<()> {
     require_root()?;
     let servers = Servers::start()?;
-    let command = portolan().env("PORTOLAN_USER", "1000:1000");
+    // With these capabilities of a container, only the final user can read the state directory.
+    let capabilities = "--bounding-set=-all,+setuid,+setgid,+net_bind_service,+chown";
+    let command = ProcessBuilder::program("setpriv")?
+        .args([capabilities, BINARY])
+        .env("PORTOLAN_USER", "1000:1000");
     let mut host = Host::start(command, &forward(&servers.replaced))?;
-    fs::set_permissions(host.state.path(), Permissions::from_mode(0o755))?;
+    chown(host.state.path(), Some(1000), Some(1000))?;
+    fs::set_permissions(host.state.path(), Permissions::from_mode(0o700))?;
     host.restart()?;
     servers.choose(&host)?;
     host.server.end()?;
@@ -135,6 +168,19 @@ fn a_setting_that_this_host_cannot_apply_leaves_the_previous_servers_and_stops_n
     host.ensure_answers(&[(OFFICE, "192.0.2.3")])?;
     servers.choose(&host)?;
     host.await_cleared("upstreams_not_applied")
+}
+
+#[test]
+#[ignore = "needs namespaces, ip"]
+fn a_setting_whose_interface_has_gone_does_not_block_a_reload() -> anyhow::Result<()> {
+    let house = House::start()?;
+    house.ip(Nas, "link add tunnel0 type bridge\n")?;
+    let nas = house.home(Nas)?;
+    nas.output("upstreams set fe80::1%tunnel0 --zone corp --force")?;
+    house.ip(Nas, "link delete tunnel0\n")?;
+    nas.output("reload")?;
+    nas.await_raised("upstreams_not_applied", "tunnel0")?;
+    nas.ensure_answers(&[(WWW, QUAD9.answer)])
 }
 
 /// The upstream of the Corefile, and those that take its place.

@@ -13,6 +13,7 @@ use portolan_testkit::wait::eventually;
 use tokio::runtime::Runtime;
 
 use super::host::{Host, names_seen, respond};
+use crate::cli::fixture::BINARY;
 use crate::dns::upstream::ScriptedUpstream;
 use crate::server::ServerPorts;
 use crate::support::portolan;
@@ -196,6 +197,22 @@ impl House {
         self.launch(machine, command, 53)
     }
 
+    /// Like [`Self::home`], with the server as the only resolver of its machine.
+    pub(super) fn home_that_resolves_through_itself(
+        &self,
+        machine: Machine,
+    ) -> anyhow::Result<Host> {
+        let script = "mount --bind resolv.conf /etc/resolv.conf && exec \"$0\"";
+        let command = ProcessBuilder::program("unshare")?
+            .args(["--mount", "sh", "-c", script, BINARY])
+            .file("resolv.conf", "nameserver 127.0.0.1\n");
+        self.launch(
+            machine,
+            member(command, machine).corefile(HOME_COREFILE),
+            53,
+        )
+    }
+
     /// Starts `program` as a member whose Corefile takes no upstream settings, and forwards to
     /// [`UNLISTED`] without encryption.
     pub(super) fn member_without_settings(
@@ -336,7 +353,13 @@ fn member(command: ProcessBuilder, machine: Machine) -> ProcessBuilder {
         .env("CLUSTER_SECRET", "0123456789abcdef")
 }
 
+/// Starts a server that gives `answer` to every name except that of [`UNLISTED`].
 fn answer_at(address: SocketAddr, answer: &str) -> anyhow::Result<ScriptedUpstream> {
     let answer: Ipv4Addr = answer.parse()?;
-    ScriptedUpstream::start_at(address, move |query| respond(query, answer.octets()))
+    let unlisted: Ipv4Addr = UNLISTED.addresses[0].parse()?;
+    ScriptedUpstream::start_at(address, move |query| {
+        let is_unlisted = query.qname.to_string().starts_with(UNLISTED.certified_name);
+        let answer = if is_unlisted { unlisted } else { answer };
+        respond(query, answer.octets())
+    })
 }

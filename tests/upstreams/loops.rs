@@ -24,6 +24,10 @@ fn servers_that_lead_back_to_this_host_are_refused_although_they_answer() -> any
     ] {
         ensure_loop(&host, &change)?;
     }
+
+    // Another member may choose this host, so such a setting is stored but not applied.
+    host.output(&format!("upstreams set {} --force", host.server.addr()))?;
+    host.await_raised("upstreams_not_applied", "itself")?;
     host.ensure_answers(&[(WWW, "192.0.2.1")])
 }
 

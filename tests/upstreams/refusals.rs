@@ -7,9 +7,11 @@ use portolan_testkit::servers::{self, free_address};
 use portolan_testkit::tls::{CertificateValidity, TestAuthority};
 use portolan_testkit::upstream::ReplyBuilder;
 
-use super::host::{Host, WWW, ensure_has, forward_with, resolver};
+use super::host::{Host, WWW, ensure_has, forward_with, resolver, respond};
+use super::house::Machine::Nas;
+use super::house::{House, UNLISTED};
 use crate::dns::unbound::Unbound;
-use crate::dns::upstream::ScriptedUpstream;
+use crate::dns::upstream::{ScriptedUpstream, after};
 use crate::support::portolan;
 
 #[test]
@@ -17,7 +19,8 @@ use crate::support::portolan;
 fn servers_that_give_no_answers_are_refused_with_the_cause() -> anyhow::Result<()> {
     let original = resolver(1)?;
     let behind = resolver(2)?;
-    let silent = ScriptedUpstream::silent()?;
+    // A client's query would not wait for it.
+    let slow = ScriptedUpstream::start(|query| after(2_400, respond(query, [192, 0, 2, 3])))?;
     let refusing = servers::unbound()
         .options("access-control: 127.0.0.0/8 refuse")
         .start()?;
@@ -31,12 +34,15 @@ fn servers_that_give_no_answers_are_refused_with_the_cause() -> anyhow::Result<(
     let dead = free_address();
     for (arguments, cause) in [
         (dead.to_string(), "refuses"),
-        (silent.addr().to_string(), "times out"),
+        (slow.addr().to_string(), "times out"),
         (refusing.addr.to_string(), "REFUSED"),
-        (denying.addr.to_string(), "denies"),
+        (denying.addr.to_string(), "has no address"),
         (unbound.ports().tls_upstream("other.example"), "certificate"),
         (format!("{dead} backup={}", behind.addr()), "refuses"),
-        (format!("{} {}", behind.addr(), denying.addr), "denies"),
+        (
+            format!("{} {}", behind.addr(), denying.addr),
+            "has no address",
+        ),
         (format!("{} --zone example.org", refusing.addr), "REFUSED"),
     ] {
         let refusal = host.refusal(&format!("upstreams set {arguments}"))?;
@@ -71,6 +77,24 @@ fn a_forced_change_is_made_and_the_advice_names_the_way_back() -> anyhow::Result
     host.output("upstreams reset --force")?;
     ensure!(host.stored()?.is_empty());
     Ok(())
+}
+
+#[test]
+#[ignore = "needs namespaces, mounts, ip"]
+fn a_host_name_is_refused_if_a_host_that_resolves_through_this_server_would_not_find_it_again()
+-> anyhow::Result<()> {
+    let house = House::start()?;
+    let mut nas = house.home_that_resolves_through_itself(Nas)?;
+    nas.output("upstreams set quad9")?;
+    let command = "upstreams set tls://dns.example.com";
+    // This cuts off the unencrypted fallback, but not the provider's other address.
+    house.ip(Nas, "route add unreachable 9.9.9.9\n")?;
+    ensure_has(&nas.refusal(command)?, &["ADDRESS%NAME", "--force"])?;
+
+    house.ip(Nas, "route delete unreachable 9.9.9.9\n")?;
+    nas.output(command)?;
+    nas.restart()?;
+    nas.await_answers(&[(WWW, UNLISTED.answer)])
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Tests of `upstreams router`, with dnsmasq as the router.
 
 use anyhow::ensure;
+use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::Query;
 use portolan_testkit::docker::FakeContainer;
@@ -9,6 +10,7 @@ use portolan_testkit::wait::eventually;
 use super::host::{Host, WWW, ensure_has, one_line};
 use super::house::Machine::{Attic, Nas, Router};
 use super::house::{House, LAPTOP, QUAD9, ROUTER, await_cluster};
+use crate::cli::fixture::ensure_rcode;
 use crate::clients::lan::exchange;
 use crate::docker::fake::FakeEngine;
 
@@ -44,6 +46,16 @@ fn a_router_that_forwards_to_this_host_gives_its_names_to_all_members() -> anyho
             ("10.99.0.77", ""),
         ])?;
     }
+    // The router would send these back.
+    for (name, qtype) in [
+        ("laptop", RecordType::HTTPS),
+        ("lb._dns-sd._udp.0.0.99.10.in-addr.arpa", RecordType::PTR),
+        ("77.0.99.10.in-addr.arpa", RecordType::SOA),
+    ] {
+        let response = nas.enter(|| nas.server.udp().query(name, qtype))?;
+        ensure_rcode(&response, ResponseCode::NoError)?;
+    }
+    ensure!(nas.server.count("forwarding loop") == 0);
     router.process.wait_for_line("77.0.99.10.in-addr.arpa")?;
     let log = router.output();
     ensure!(!log.contains(WWW) && !log.contains("4.4.8.8"), "{log}");
