@@ -243,15 +243,12 @@ impl UpstreamChange {
 
     /// Returns the servers that would get names that they do not get now.
     fn candidates(&self) -> Vec<Candidate> {
-        let mut candidates: Vec<_> = self.set.iter().cloned().map(Candidate::Chosen).collect();
-        if self
-            .reset
-            .iter()
-            .any(|choice| choice.zone == UpstreamZone::Public)
-        {
-            candidates.push(Candidate::Corefile);
+        if self.set.is_empty() {
+            let reset = |choice: &UpstreamChoice| Candidate::Reset(choice.zone.clone());
+            self.reset.iter().map(reset).collect()
+        } else {
+            self.set.iter().cloned().map(Candidate::Chosen).collect()
         }
-        candidates
     }
 }
 

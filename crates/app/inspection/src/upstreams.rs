@@ -2,7 +2,7 @@
 
 mod item;
 
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
 use parking_lot::{Mutex, MutexGuard};
@@ -21,8 +21,7 @@ pub struct ChosenUpstreams {
     pub loop_watch: Arc<LoopWatch>,
     /// The networks of this host.
     pub neighbors: NeighborNetworks,
-    /// Whether the interfaces and the default gateway are those of a container, and not of the house.
-    pub is_in_bridged_container: bool,
+    is_in_bridged_container: bool,
     settings: SharedSettings,
     known: Mutex<KnownUpstreams>,
     /// Notified when a zone has been forgotten, which can change the choices without a new snapshot.
@@ -135,12 +134,19 @@ impl ChosenUpstreams {
 
     /// Returns the default gateway, if it may be the router of a home. This reads the routing table.
     pub fn gateway(&self) -> Option<IpAddr> {
-        if self.is_in_bridged_container {
+        if self.is_on_container_network() {
             return None;
         }
-        portolan_host_network::default_gateways()
-            .into_iter()
-            .find(|gateway| matches!(gateway, IpAddr::V4(address) if address.is_private()))
+        private_gateway().map(IpAddr::V4)
+    }
+
+    /// Returns whether the interfaces and the gateway are those of a container engine, and not of the house.
+    pub fn is_on_container_network(&self) -> bool {
+        // A container in the host network of an LXC guest looks bridged too, so the address must be one that
+        // Docker or Podman gives out.
+        self.is_in_bridged_container
+            && private_gateway()
+                .is_some_and(|gateway| matches!(gateway.octets(), [172, ..] | [10, 88 | 89, ..]))
     }
 
     fn lock_updated(&self) -> MutexGuard<'_, KnownUpstreams> {
@@ -149,4 +155,13 @@ impl ChosenUpstreams {
         known.update(&self.settings.snapshot(), now());
         known
     }
+}
+
+fn private_gateway() -> Option<Ipv4Addr> {
+    portolan_host_network::default_gateways()
+        .into_iter()
+        .find_map(|gateway| match gateway {
+            IpAddr::V4(address) if address.is_private() => Some(address),
+            _ => None,
+        })
 }

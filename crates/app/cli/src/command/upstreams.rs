@@ -4,7 +4,7 @@ use portolan_admin::RouteMethod;
 use portolan_admin::url::escaped;
 use portolan_console::UpstreamChangeReport;
 use portolan_daemon::ServerOptions;
-use portolan_forward::PROVIDERS;
+use portolan_forward::Provider;
 use portolan_inspection::upstreams::UpstreamSettingList;
 use portolan_inspection::{ListPage, UpstreamItem};
 
@@ -181,7 +181,7 @@ fn show_settings(list: &UpstreamSettingList) -> Vec<String> {
 }
 
 fn servers_help() -> String {
-    let providers = PROVIDERS.map(|provider| provider.name).join(", ");
+    let providers = Provider::names();
     format!("A provider ({providers}), or an address as in the forward directive")
 }
 

@@ -9,13 +9,15 @@ pub struct Notice {
     pub text: String,
     /// Whether the change failed or has less effect than was asked for.
     pub is_problem: bool,
-    /// The form that takes the change back.
-    pub undo: Option<UndoForm>,
+    /// The form that takes the change back, or that insists on it.
+    pub form: Option<NoticeForm>,
 }
 
-/// A form that takes a change back.
+/// A form with one button and hidden fields.
 #[derive(Clone, Debug)]
-pub struct UndoForm {
+pub struct NoticeForm {
+    /// The text of the button.
+    pub label: &'static str,
     /// The page that receives the form.
     pub page: &'static str,
     /// The names and values of the fields.
@@ -36,7 +38,7 @@ impl Notice {
         Self {
             text: format!("{}.", capitalize(message.trim_end_matches('.'))),
             is_problem: true,
-            undo: None,
+            form: None,
         }
     }
 }

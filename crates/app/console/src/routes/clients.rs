@@ -193,7 +193,7 @@ pub async fn client_page(console: &Console, request: &AdminRequest) -> AdminResp
         let notice = (!report.notes.is_empty()).then(|| Notice {
             text: report.notes.join(" "),
             is_problem: true,
-            undo: None,
+            form: None,
         });
         return PageLayout {
             notice: frame.notice.or(notice),

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_forward::{ServerList, UpstreamChoice};
+use portolan_forward::{ServerList, UpstreamChoice, UpstreamZone};
 use portolan_household::upstreams::MAX_UPSTREAM_ZONES;
 use portolan_inspection::upstreams::ChosenUpstreams;
 use portolan_members::MEMBER_TRAVEL_TIME;
@@ -28,7 +28,7 @@ const TEST_TIMEOUT: Duration = Duration::from_secs(12);
 #[derive(Serialize, Deserialize)]
 struct SentCandidate {
     zone: String,
-    /// The servers as they are stored, or `None` for those of the Corefile.
+    /// The servers as they are stored, or `None` if the zone is reset.
     servers: Option<Vec<String>>,
     router: bool,
     markers: Vec<String>,
@@ -110,7 +110,7 @@ async fn test(upstreams: &ChosenUpstreams, body: &[u8]) -> Result<Vec<u8>, Strin
     // The sender's Corefile may well name this member, which has other servers in its own.
     if candidates
         .iter()
-        .any(|marked| matches!(marked.candidate, Candidate::Corefile))
+        .any(|marked| matches!(marked.candidate, Candidate::Reset(UpstreamZone::Public)))
     {
         looping.clear();
     }
@@ -129,7 +129,7 @@ fn encode(candidates: &[MarkedCandidate]) -> Vec<u8> {
             zone: candidate.zone().to_string(),
             servers: match candidate {
                 Candidate::Chosen(choice) => Some(choice.servers.to_stored()),
-                Candidate::Corefile => None,
+                Candidate::Reset(_) => None,
             },
             router: candidate.is_router(),
             markers: markers.iter().map(Name::to_string).collect(),
@@ -145,13 +145,14 @@ fn decode(body: &[u8]) -> Result<Vec<MarkedCandidate>, String> {
     sent.into_iter()
         .take(MAX_UPSTREAM_ZONES)
         .map(|sent| {
+            let zone = sent.zone.parse()?;
             let candidate = match &sent.servers {
                 Some(servers) => Candidate::Chosen(UpstreamChoice {
-                    zone: sent.zone.parse()?,
+                    zone,
                     servers: ServerList::from_stored(servers)?,
                     is_router: sent.router,
                 }),
-                None => Candidate::Corefile,
+                None => Candidate::Reset(zone),
             };
             let markers = sent.markers.iter().flat_map(|name| name.parse()).collect();
             Ok(MarkedCandidate { candidate, markers })

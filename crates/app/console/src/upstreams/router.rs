@@ -80,23 +80,24 @@ impl RouterRequest {
 
 /// Returns the change that gives the router its zones.
 pub(super) async fn plan(view: &ServerView, router: RouterRequest) -> UpstreamChange {
-    let interfaces = if view.upstreams.is_in_bridged_container {
+    let interfaces = if view.upstreams.is_on_container_network() {
         Vec::new()
     } else {
         portolan_host_network::interfaces().unwrap_or_default()
     };
     let networks = home_networks(&interfaces, router.address);
     let is_local = AllowedClients::local(view.upstreams.neighbors.clone()).contains(router.address);
-    let domain = match &router.domain {
-        Some(domain) => RouterDomain::Found(domain.clone()),
-        None if is_local => ask_for_domain(view, &router, &interfaces, &networks).await,
-        None => RouterDomain::Unknown,
+    let found = if is_local {
+        ask_for_domain(view, &router, &interfaces, &networks).await
+    } else {
+        RouterDomain::Unknown
     };
 
-    let mut zones = Vec::new();
-    if let RouterDomain::Found(domain) = &domain {
-        zones.push(UpstreamZone::Domain(domain.clone()));
-    }
+    let domain = match (&router.domain, &found) {
+        (Some(domain), _) | (None, RouterDomain::Found(domain)) => Some(domain.clone()),
+        (None, _) => None,
+    };
+    let mut zones: Vec<_> = domain.into_iter().map(UpstreamZone::Domain).collect();
     zones.push(UpstreamZone::SingleLabel);
     zones.extend(networks.into_iter().map(UpstreamZone::Range));
 
@@ -104,7 +105,7 @@ pub(super) async fn plan(view: &ServerView, router: RouterRequest) -> UpstreamCh
     let set: Vec<_> = zones.into_iter().map(|zone| router.choice(zone)).collect();
     let summary = format!("The router {server} is now asked for {}.", listed(&set));
     UpstreamChange {
-        summary: match domain.advice() {
+        summary: match found.advice(router.domain.as_ref()) {
             Some(advice) => format!("{summary} {advice}"),
             None => summary,
         },
@@ -198,15 +199,20 @@ impl RouterDomain {
         domain.filter(is_private).map_or(Self::Unknown, Self::Found)
     }
 
-    fn advice(&self) -> Option<String> {
-        match self {
-            Self::Found(_) => None,
-            Self::Public(domain) => Some(format!(
+    /// Returns what a person should know who has `given` this domain, or none.
+    fn advice(&self, given: Option<&Name>) -> Option<String> {
+        match (self, given) {
+            (Self::Found(domain) | Self::Public(domain), Some(given)) => {
+                let note = format!("But it names devices in {}.", display_name(domain));
+                (!domain.is_within(given)).then_some(note)
+            }
+            (Self::Unknown, Some(_)) | (Self::Found(_), None) => None,
+            (Self::Public(domain), None) => Some(format!(
                 "Its devices are in {}, which is a public domain. If it should get all names in that \
                  domain, repeat this and give the domain (--domain).",
                 display_name(domain)
             )),
-            Self::Unknown => Some(
+            (Self::Unknown, None) => Some(
                 "Its domain is not known. If it has one, repeat this and give the domain (--domain)."
                     .to_owned(),
             ),
@@ -258,6 +264,13 @@ mod tests {
             domain(&[], "fritz.box"),
             RouterDomain::Found(name("fritz.box"))
         );
+    }
+
+    #[test]
+    fn a_given_domain_that_the_router_does_not_use_gets_a_note() {
+        let found = RouterDomain::Found(name("lan"));
+        assert_eq!(found.advice(Some(&name("lan"))), None);
+        assert!(found.advice(Some(&name("lna"))).unwrap().contains("in lan"));
     }
 
     #[test]

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use futures_util::future::join_all;
 use portolan_config::ValidatedConfig;
 use portolan_forward::{
-    ForwardConfig, ServerVerdict, StanzaBuildError, TrialOutcome, UpstreamChoice, UpstreamTrial,
-    UpstreamZone, stanza_for_choice,
+    AllowedClients, ForwardConfig, NeighborNetworks, Provider, ServerVerdict, StanzaBuildError,
+    TrialOutcome, UpstreamChoice, UpstreamConfig, UpstreamTrial, UpstreamZone, stanza_for_choice,
 };
 use portolan_inspection::text::join_abridged;
 use portolan_inspection::upstreams::{ChosenUpstreams, override_reason};
@@ -20,8 +20,8 @@ use crate::Console;
 #[derive(Clone, Debug)]
 pub(super) enum Candidate {
     Chosen(UpstreamChoice),
-    /// The servers that each host's own Corefile has for public names.
-    Corefile,
+    /// The servers that get the names of this zone once it has no setting. Each host may have others.
+    Reset(UpstreamZone),
 }
 
 /// A candidate, with the names that reveal a loop if they come back.
@@ -62,6 +62,8 @@ const MAX_LISTED: usize = 4;
 const ROUTER_LOOP_ADVICE: &str = "Make the router answer these names itself, or give it only the zones that \
                                   it does not pass on (portolan upstreams set ADDRESS --zone ZONE)";
 
+const CUT_OFF_ADVICE: &str = "Choose servers that all hosts can reach, or give that host its own with the variable UPSTREAMS.";
+
 /// Tests `candidates` here, and on the other members unless that cannot change the outcome.
 pub(super) async fn run(
     console: &Console,
@@ -94,6 +96,17 @@ pub(super) async fn run(
         report.objection = report
             .objection
             .map(|cause| format!("{cause}. {ROUTER_LOOP_ADVICE}"));
+    }
+    let is_any_cut_off = others
+        .iter()
+        .flat_map(|(_, findings)| findings)
+        .any(|other| other.is_cut_off && other.is_affected);
+    if is_any_cut_off
+        && candidates
+            .iter()
+            .all(|candidate| *candidate.zone() == UpstreamZone::Public)
+    {
+        report.notes.push(CUT_OFF_ADVICE.to_owned());
     }
     report
 }
@@ -135,6 +148,8 @@ pub(super) async fn test_here(
             .overrides
             .extend(cause.map(|cause| override_reason(&cause, zone)));
         match result {
+            // The servers for public names are in use already, so only a loop would be new.
+            _ if candidate.is_removed_zone() => {}
             Some(Ok(verdicts)) => {
                 findings.record_failures(&verdicts);
                 results_work.push(gives_answers(candidate, &verdicts));
@@ -160,6 +175,15 @@ pub(super) async fn test_here(
 
 /// Returns whether a host would get answers from a candidate whose servers have these `verdicts`.
 fn gives_answers(candidate: &Candidate, verdicts: &[ServerVerdict]) -> bool {
+    // Such a word was probably not meant as a server, and the rest of the list then means something else too.
+    let is_stray_word = |verdict: &ServerVerdict| {
+        matches!(verdict.server, UpstreamConfig::Hostname { .. })
+            && verdict.outcome != TrialOutcome::Answers
+    };
+    if matches!(candidate, Candidate::Chosen(_)) && verdicts.iter().any(is_stray_word) {
+        return false;
+    }
+
     let mut outcomes = verdicts
         .iter()
         .filter(|verdict| !verdict.is_backup)
@@ -200,33 +224,57 @@ pub(super) async fn prepare(
 ) -> Option<Result<UpstreamTrial, StanzaBuildError>> {
     let config = upstreams.applied().config?;
     let is_overridden = config.choice_override(candidate.zone()).is_some();
-    if is_overridden && matches!(candidate, Candidate::Corefile) {
+    if is_overridden && matches!(candidate, Candidate::Reset(_)) {
         return None;
     }
-    let (stanza, block) = directives_with(&config, upstreams.choices(), candidate)?;
+    let (stanza, block) = directives_with(&config, upstreams, candidate)?;
     Some(UpstreamTrial::prepare(&stanza, &block, &upstreams.neighbors, &upstreams.loop_watch).await)
 }
 
-/// Returns the directive for a candidate, and all that its block would have beside the `current` choices.
+/// Returns the directive for a candidate, and all that its block would have beside the other choices.
 fn directives_with(
     config: &ValidatedConfig,
-    mut current: Vec<UpstreamChoice>,
+    upstreams: &ChosenUpstreams,
     candidate: &Candidate,
 ) -> Option<(ForwardConfig, Vec<ForwardConfig>)> {
     let (block, template) = config.blocks_with_upstream_settings().next()?;
-    current.retain(|choice| choice.zone != *candidate.zone());
+    let mut choices = upstreams.choices();
+    choices.retain(|choice| choice.zone != *candidate.zone());
+    if let Candidate::Chosen(choice) = candidate {
+        choices.push(choice.clone());
+    }
+    let directives: Vec<_> = config
+        .forward_with_choices(block, &choices)
+        .into_iter()
+        .map(|line| line.value)
+        .collect();
+
     let stanza = match candidate {
-        Candidate::Chosen(choice) => {
-            current.push(choice.clone());
-            stanza_for_choice(template, choice)
+        Candidate::Chosen(choice) => stanza_for_choice(template, choice),
+        Candidate::Reset(UpstreamZone::Public) => template.value.clone(),
+        Candidate::Reset(zone) => {
+            let marker = UpstreamTrial::markers(zone).pop()?;
+            let successor = directives.iter().find(|line| line.covers(&marker))?;
+            with_local_servers(successor, &upstreams.neighbors)?
         }
-        Candidate::Corefile => template.value.clone(),
     };
-    let directives = config.forward_with_choices(block, &current);
-    Some((
-        stanza,
-        directives.into_iter().map(|line| line.value).collect(),
-    ))
+    Some((stanza, directives))
+}
+
+/// Returns a directive with only its servers in a local network. No other can send a query back, or may learn
+/// of a private zone.
+fn with_local_servers(
+    stanza: &ForwardConfig,
+    neighbors: &NeighborNetworks,
+) -> Option<ForwardConfig> {
+    let local = AllowedClients::local(neighbors.clone());
+    let mut stanza = stanza.clone();
+    stanza.backup_count = 0;
+    stanza.upstreams.retain(|upstream| match upstream {
+        UpstreamConfig::Addr(address) => local.contains(address.ip()),
+        _ => false,
+    });
+    (!stanza.upstreams.is_empty()).then_some(stanza)
 }
 
 /// Decides on a change from this host's findings and those of the other members, with their names.
@@ -241,7 +289,7 @@ fn judge(own: &HostFindings, others: &[(String, Option<HostFindings>)]) -> Trial
         .flat_map(|(_, findings)| findings)
         .any(|other| other.is_affected && !other.is_cut_off);
     if own.is_cut_off && (own.is_affected || !work_elsewhere) {
-        let cause = format!("this host gets no answers: {}", own.describe_failures());
+        let cause = format!("the test fails on this host: {}", own.describe_failures());
         report.objection.get_or_insert(cause);
     } else if own.is_affected && !own.failures.is_empty() {
         let failures = own.describe_failures();
@@ -274,8 +322,12 @@ impl Candidate {
     pub(super) fn zone(&self) -> &UpstreamZone {
         match self {
             Self::Chosen(choice) => &choice.zone,
-            Self::Corefile => &UpstreamZone::Public,
+            Self::Reset(zone) => zone,
         }
+    }
+
+    fn is_removed_zone(&self) -> bool {
+        matches!(self, Self::Reset(zone) if *zone != UpstreamZone::Public)
     }
 
     pub(super) fn is_router(&self) -> bool {
@@ -287,10 +339,7 @@ impl HostFindings {
     fn record_failures(&mut self, verdicts: &[ServerVerdict]) {
         for verdict in verdicts {
             if verdict.outcome != TrialOutcome::Answers {
-                let servers = self
-                    .failures
-                    .entry(verdict.outcome.to_string())
-                    .or_default();
+                let servers = self.failures.entry(symptom(verdict)).or_default();
                 servers.insert(verdict.server.to_string());
             }
         }
@@ -326,13 +375,27 @@ impl HostFindings {
     }
 }
 
+/// Returns the predicate for a server that does not work. A single word may be a misspelled provider.
+fn symptom(verdict: &ServerVerdict) -> String {
+    match (&verdict.server, &verdict.outcome) {
+        (UpstreamConfig::Hostname { host, .. }, TrialOutcome::Fails(failure))
+            if !host.contains('.') =>
+        {
+            format!(
+                "{failure}, and is none of the providers {}",
+                Provider::names()
+            )
+        }
+        (_, outcome) => outcome.to_string(),
+    }
+}
+
 fn listed(parts: &BTreeSet<String>) -> String {
     join_abridged(&parts.iter().cloned().collect::<Vec<_>>(), MAX_LISTED)
 }
 
 #[cfg(test)]
 mod tests {
-    use portolan_forward::UpstreamConfig;
     use portolan_proto::Rcode;
 
     use super::*;
@@ -348,7 +411,7 @@ mod tests {
                 outcome: outcome.clone(),
             })
             .collect();
-        gives_answers(&Candidate::Corefile, &verdicts)
+        gives_answers(&Candidate::Reset(UpstreamZone::Public), &verdicts)
     }
 
     #[test]
@@ -358,6 +421,31 @@ mod tests {
         assert!(!work(&[refuses, TrialOutcome::Answers], 1));
         assert!(!work(&[TrialOutcome::Answers, TrialOutcome::DeniesAll], 2));
         assert!(work(&[TrialOutcome::Answers, TrialOutcome::DeniesAll], 1));
+    }
+
+    #[test]
+    fn a_word_that_is_no_working_server_fails_the_whole_list() {
+        let servers: portolan_forward::ServerList = "192.0.2.1 family".parse().unwrap();
+        let verdicts: Vec<_> = servers
+            .upstreams()
+            .into_iter()
+            .zip([
+                TrialOutcome::Answers,
+                TrialOutcome::Fails("does not resolve".to_owned()),
+            ])
+            .map(|(server, outcome)| ServerVerdict {
+                server,
+                is_backup: false,
+                outcome,
+            })
+            .collect();
+        let candidate = Candidate::Chosen(UpstreamChoice {
+            zone: UpstreamZone::Public,
+            servers,
+            is_router: false,
+        });
+        assert!(!gives_answers(&candidate, &verdicts));
+        assert!(symptom(&verdicts[1]).contains("cloudflare-family"));
     }
 
     #[test]

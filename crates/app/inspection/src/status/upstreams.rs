@@ -8,7 +8,7 @@ use portolan_proto::Name;
 use super::StatusCollector;
 use crate::active::ActiveConfigSnapshot;
 use crate::items::UpstreamItem;
-use crate::text::display_name;
+use crate::text::{display_name, is_forward_name};
 
 const MAX_LISTED_ZONES: usize = 8;
 
@@ -19,7 +19,10 @@ impl StatusCollector {
         // Of several series with one address, the first counts.
         let sent: HashMap<_, _> = sent.iter().rev().map(|(to, count)| (to, *count)).collect();
         let layout = self.view.active_config.load();
-        let zones = zones_by_upstream(&layout);
+        let mut zones = zones_by_upstream(&layout);
+        for names in zones.values_mut() {
+            names.sort_by_key(|name| !is_forward_name(name));
+        }
         upstreams(&layout)
             .into_iter()
             .map(|(upstream, written)| UpstreamItem {

@@ -1,5 +1,6 @@
 //! The public resolvers that can be chosen by name.
 
+use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 
 use crate::{EncryptedTransport, UpstreamConfig};
@@ -63,6 +64,23 @@ impl Provider {
         PROVIDERS
             .iter()
             .find(|provider| provider.name.eq_ignore_ascii_case(name))
+    }
+
+    /// Lists the names of all providers, for a message.
+    pub fn names() -> String {
+        PROVIDERS.map(|provider| provider.name).join(", ")
+    }
+
+    /// Returns the provider that has exactly these upstreams, given in their displayed form.
+    pub fn with_upstreams(shown: &BTreeSet<String>) -> Option<&'static Self> {
+        PROVIDERS.iter().find(|provider| {
+            let own: BTreeSet<_> = provider
+                .upstreams()
+                .iter()
+                .map(ToString::to_string)
+                .collect();
+            own == *shown
+        })
     }
 
     /// Returns whether any provider has this address.

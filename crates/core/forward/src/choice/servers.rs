@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use tokio_rustls::rustls::pki_types::ServerName;
 
-use super::{PROVIDERS, Provider};
+use super::Provider;
 use crate::stanza::setup::{BACKUP_PREFIX, upstream};
 use crate::{MAX_UPSTREAMS, UpstreamConfig};
 
@@ -137,10 +137,8 @@ impl Server {
         if let Some(provider) = Provider::named(word) {
             return Ok(Self::Provider(provider));
         }
-        if word.starts_with(['/', '.']) {
-            return Err(format!(
-                "{word:?} is a file, which only a Corefile can name; write the addresses in it"
-            ));
+        if let Some(mistake) = usual_mistake(word) {
+            return Err(mistake);
         }
 
         let upstream = upstream::parse_without_files(word, not_server)?;
@@ -163,6 +161,25 @@ impl Server {
     }
 }
 
+/// Describes a word that was meant as something other than a server.
+fn usual_mistake(word: &str) -> Option<String> {
+    let message = match word {
+        "router" => "the router has its own command, portolan upstreams router ADDRESS".to_owned(),
+        "backup" => format!("write {BACKUP_PREFIX}SERVER, without a space"),
+        _ if word.starts_with(['/', '.']) => {
+            format!("{word:?} is a file, which only a Corefile can name; write the addresses in it")
+        }
+        // AdGuard Home writes [/ZONE/]SERVER.
+        _ if word.starts_with("[/") => "give the zone apart from its servers (--zone)".to_owned(),
+        _ if word.contains(":/") && !word.contains("://") => {
+            "write two slashes after tls: or https:".to_owned()
+        }
+        _ if word.starts_with(['"', '\'', '“', '„', '‘']) => "use no quotes".to_owned(),
+        _ => return None,
+    };
+    Some(message)
+}
+
 /// Iterates over the words of a list of servers.
 pub(crate) fn words(text: &str) -> impl Iterator<Item = &str> {
     text.split(|character: char| character.is_whitespace() || matches!(character, ',' | ';'))
@@ -175,7 +192,7 @@ fn is_bare_word(word: &str) -> bool {
 }
 
 fn not_server(text: &str) -> String {
-    let names = PROVIDERS.map(|provider| provider.name).join(", ");
+    let names = Provider::names();
     format!("{text:?} is not an IP address, a host name or a provider ({names})")
 }
 
@@ -236,6 +253,11 @@ mod tests {
             ("/etc/resolv.conf", "is a file"),
             ("192.0.2.300", "or a provider (quad9, "),
             ("backup=quad9", "all servers are backups"),
+            ("quad9 backup google", "backup=SERVER"),
+            ("router 192.0.2.1", "its own command"),
+            ("[/lan/]192.0.2.1", "--zone"),
+            ("tls:/192.0.2.1", "two slashes"),
+            ("“quad9”", "no quotes"),
             ("quic://192.0.2.1", "not supported"),
             ("tls://192.0.2.1%a..b", "name for a certificate"),
             (&format!("{} quad9", many.join(" ")), "16 addresses"),

@@ -5,7 +5,7 @@ use portolan_admin::fields::{Fields, Parsed, Switch};
 use portolan_admin::url::{form_field, link};
 use portolan_admin::{AdminRequest, AdminResponse};
 use portolan_clients::ClientName;
-use portolan_console::page::notice::{Notice, UndoForm};
+use portolan_console::page::notice::{Notice, NoticeForm};
 use portolan_console::routes::clients::{client_page, clients_page};
 use portolan_console::routes::show_home;
 use portolan_namespace::SensitiveNameKind;
@@ -152,7 +152,8 @@ impl BlockingConsole {
                 Some(warning) => format!("{text} {}", warning.worded_for(Reader::Console)),
                 None => text,
             },
-            undo: (!report.undo.is_empty()).then_some(UndoForm {
+            form: (!report.undo.is_empty()).then_some(NoticeForm {
+                label: "Undo",
                 page: "block",
                 fields: report.undo,
             }),
@@ -171,7 +172,7 @@ impl BlockingConsole {
         let notice = Notice {
             text: format!("Nothing was changed: {detail}"),
             is_problem: true,
-            undo: None,
+            form: None,
         };
         let can_return = matches!(page_of(here), "" | "client" | "clients" | "group" | "lists");
         let request =

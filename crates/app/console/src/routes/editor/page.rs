@@ -19,7 +19,7 @@ use crate::editor::items::{describe_change, exact_value, value_id, value_texts};
 use crate::editor::rrset::DynamicRrset;
 use crate::editor::words::{type_name, value_text};
 use crate::page::login::PageRights;
-use crate::page::notice::{Notice, UndoForm};
+use crate::page::notice::{Notice, NoticeForm};
 use crate::page::render;
 use crate::page::view::PageLayout;
 
@@ -150,7 +150,7 @@ pub(super) async fn submit_record_form(console: &Console, request: &AdminRequest
             Notice {
                 text: report.text,
                 is_problem,
-                undo,
+                form: undo,
             },
         ))
     };
@@ -290,7 +290,7 @@ impl RecordForm {
 
 impl RrsetTarget<'_> {
     /// Returns the form that adds the value with the given [`value_id`] again.
-    fn restoring_form(&self, id: &str) -> Result<UndoForm, RequestError> {
+    fn restoring_form(&self, id: &str) -> Result<NoticeForm, RequestError> {
         let (set, rdata) = self.find_value(id)?;
         let fields = vec![
             ("action", "append".to_owned()),
@@ -299,7 +299,8 @@ impl RrsetTarget<'_> {
             ("value", exact_value(self.rtype, &rdata)),
             ("ttl", set.rrset.ttl().to_string()),
         ];
-        Ok(UndoForm {
+        Ok(NoticeForm {
+            label: "Undo",
             page: "record",
             fields,
         })

@@ -3,8 +3,11 @@
 use askama::Template;
 use portolan_admin::error::{RequestError, UrlParameterError};
 use portolan_admin::fields::Fields;
+use portolan_admin::url::form_field;
 use portolan_admin::{AdminRequest, AdminResponse};
-use portolan_forward::{PROVIDERS, UpstreamChoice, UpstreamZone};
+use portolan_forward::{PROVIDERS, Provider, UpstreamChoice, UpstreamZone};
+use portolan_inspection::ServerProblemItem;
+use portolan_inspection::status::problems::DetailedProblem;
 use portolan_inspection::text::join_abridged;
 use portolan_inspection::upstreams::UpstreamSettingItem;
 use schemars::JsonSchema;
@@ -13,7 +16,7 @@ use serde::Deserialize;
 use super::{UpstreamAction, apply};
 use crate::Console;
 use crate::page::layout::PageLayout;
-use crate::page::notice::Notice;
+use crate::page::notice::{Notice, NoticeForm};
 use crate::page::render;
 use crate::upstreams::{UpstreamConfirmation, UpstreamRefusal};
 
@@ -31,8 +34,8 @@ struct UpstreamsPage {
     router: Vec<ZoneRow>,
     zones: Vec<ZoneRow>,
     gateway: String,
-    /// The form whose test has just failed, or an empty text.
-    forcible: &'static str,
+    /// The problems of this host's upstreams.
+    problems: Vec<ServerProblemItem>,
 }
 
 struct ZoneRow {
@@ -87,13 +90,38 @@ pub(super) async fn submit(console: &Console, request: &AdminRequest) -> AdminRe
         }
         Err(UpstreamRefusal::Other(error)) => show_error(console, request, error),
         Err(UpstreamRefusal::TestFailed(cause)) => {
-            let page = UpstreamsPage {
-                forcible: form.name(),
-                ..UpstreamsPage::new(console, request)
+            let notice = Notice {
+                form: Some(forced_form(&request.body)),
+                ..Notice::refusal(&format!("{cause}. Nothing has changed"))
             };
-            page.reject(422, &format!("{cause}. Nothing has changed"))
+            UpstreamsPage::new(console, request).reject(422, notice)
         }
     }
+}
+
+/// Returns the form that repeats a refused one with force. It is apart from the fields, which may be edited meanwhile.
+fn forced_form(refused: &str) -> NoticeForm {
+    let fields = [
+        "form", "provider", "servers", "zone", "address", "domain", "router",
+    ]
+    .into_iter()
+    .filter_map(|name| Some((name, form_field(refused, name)?)))
+    .chain([("force", "true".to_owned())]);
+    NoticeForm {
+        label: "Apply anyway",
+        page: "upstreams",
+        fields: fields.collect(),
+    }
+}
+
+fn problems(console: &Console) -> Vec<ServerProblemItem> {
+    let of_forward = portolan_problems::active()
+        .into_iter()
+        .filter(|active| active.problem.plugin == Some("forward"));
+    of_forward
+        .map(|active| DetailedProblem::new(active, console.view.redact).into_item(true))
+        .filter(ServerProblemItem::is_malfunction)
+        .collect()
 }
 
 /// Returns the form that was sent, and its fields as the API takes them.
@@ -108,7 +136,7 @@ fn read_form(body: &str) -> Result<(PageForm, Fields), UrlParameterError> {
 
 fn show_error(console: &Console, request: &AdminRequest, error: RequestError) -> AdminResponse {
     let (status, sentence) = error.into_sentence();
-    UpstreamsPage::new(console, request).reject(status, &sentence)
+    UpstreamsPage::new(console, request).reject(status, Notice::refusal(&sentence))
 }
 
 impl UpstreamsPage {
@@ -127,7 +155,10 @@ impl UpstreamsPage {
             })
             .partition(|row| row.item.router);
         let active = console.view.active_config.load().public_upstreams();
-        let active: Vec<_> = active.into_iter().collect();
+        let active = match Provider::with_upstreams(&active) {
+            Some(provider) => vec![provider.label.to_owned()],
+            None => active.into_iter().collect(),
+        };
         Self {
             frame: console.page_layout(request).with_title("Upstreams"),
             is_enabled: list.enabled,
@@ -137,12 +168,12 @@ impl UpstreamsPage {
             router,
             zones,
             gateway: list.gateway.unwrap_or_default(),
-            forcible: "",
+            problems: problems(console),
         }
     }
 
-    fn reject(mut self, status: u16, sentence: &str) -> AdminResponse {
-        self.frame.notice = Some(Notice::refusal(sentence));
+    fn reject(mut self, status: u16, notice: Notice) -> AdminResponse {
+        self.frame.notice = Some(notice);
         let html = render(&self);
         AdminResponse::ErrorPage { status, html }
     }
@@ -192,15 +223,6 @@ impl PageForm {
             Self::Public | Self::Zone => UpstreamAction::Set,
             Self::Router => UpstreamAction::Router,
             Self::Reset => UpstreamAction::Reset,
-        }
-    }
-
-    fn name(self) -> &'static str {
-        match self {
-            Self::Public => "public",
-            Self::Router => "router",
-            Self::Zone => "zone",
-            Self::Reset => "reset",
         }
     }
 }
