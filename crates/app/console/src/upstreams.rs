@@ -1,5 +1,7 @@
 //! Changes the upstreams in the settings: tests the servers, stores them, and says what has happened.
 
+mod candidate;
+mod findings;
 mod members;
 mod router;
 mod trial;
@@ -17,9 +19,10 @@ use portolan_members::ChangedSetting;
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 
+use self::candidate::Candidate;
 pub(crate) use self::members::answer_members;
 pub(crate) use self::router::RouterRequest;
-use self::trial::{Candidate, TrialReport};
+use self::trial::TrialReport;
 use crate::Console;
 use crate::household::{ChangeFailure, change_household};
 

@@ -15,7 +15,8 @@ use portolan_proto::Name;
 use portolan_state::{MemberFailureReason, MemberIdentity, MemberRequests};
 use serde::{Deserialize, Serialize};
 
-use super::trial::{self, Candidate, HostFindings, MarkedCandidate};
+use super::candidate::{Candidate, MarkedCandidate, mark};
+use super::findings::{HostFindings, finish_watching, test_here};
 
 /// The topics of the two requests. Both have a list of [`SentCandidate`], and the second is answered with
 /// [`HostFindings`].
@@ -106,7 +107,7 @@ fn watch(upstreams: &ChosenUpstreams, body: &[u8]) -> Result<Vec<u8>, String> {
 
 async fn test(upstreams: &ChosenUpstreams, body: &[u8]) -> Result<Vec<u8>, String> {
     let candidates = decode(body)?;
-    let mut looping = trial::finish_watching(upstreams, &candidates);
+    let mut looping = finish_watching(upstreams, &candidates);
     // The sender's Corefile may well name this member, which has other servers in its own.
     if candidates
         .iter()
@@ -116,8 +117,8 @@ async fn test(upstreams: &ChosenUpstreams, body: &[u8]) -> Result<Vec<u8>, Strin
     }
 
     // A server has cached its answers for the sender's markers.
-    let candidates = trial::mark(candidates.into_iter().map(|marked| marked.candidate));
-    let mut findings = trial::test_here(upstreams, &candidates).await;
+    let candidates = mark(candidates.into_iter().map(|marked| marked.candidate));
+    let mut findings = test_here(upstreams, &candidates).await;
     findings.looping.extend(looping);
     serde_json::to_vec(&findings).map_err(|error| error.to_string())
 }

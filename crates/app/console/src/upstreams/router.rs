@@ -15,7 +15,7 @@ use portolan_inspection::ServerView;
 use portolan_inspection::text::display_name;
 use portolan_proto::{Name, Qname, Rtype};
 
-use super::trial::{self, Candidate};
+use super::candidate::{self, Candidate};
 use super::{UpstreamChange, listed};
 
 /// The router that a person has named.
@@ -160,7 +160,7 @@ async fn ask_for_domain(
     networks: &BTreeSet<IpNet>,
 ) -> RouterDomain {
     let candidate = Candidate::Chosen(router.choice(UpstreamZone::SingleLabel));
-    let Some(Ok(trial)) = trial::prepare(&view.upstreams, &candidate).await else {
+    let Some(Ok(trial)) = candidate::prepare(&view.upstreams, &candidate).await else {
         // The test of the change reports the cause.
         return RouterDomain::Unknown;
     };
