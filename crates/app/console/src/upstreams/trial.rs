@@ -19,7 +19,8 @@ pub(super) struct TrialReport {
 const ROUTER_LOOP_ADVICE: &str = "Make the router answer these names itself, or give it only the zones that \
                                   it does not pass on (portolan upstreams set ADDRESS --zone ZONE)";
 
-const CUT_OFF_ADVICE: &str = "Choose servers that all hosts can reach, or give that host its own with the variable UPSTREAMS.";
+const CUT_OFF_ADVICE: &str = "Choose servers that all hosts can reach, or give that \
+                              host its own with the variable UPSTREAMS.";
 
 /// Tests `candidates` here, and on the other members unless that cannot change the outcome.
 pub(super) async fn run(
@@ -43,43 +44,40 @@ pub(super) async fn run(
     if !is_refused {
         others.extend(members::ask_to_test(requests, &watchers, &marked).await);
     }
-    let mut report = judge(&own, &others);
-    let has_loop = !own.looping.is_empty()
-        || others
-            .iter()
-            .flat_map(|(_, findings)| findings)
-            .any(|other| !other.looping.is_empty());
-    if has_loop && candidates.iter().all(Candidate::is_router) {
+    judge(candidates, &own, &others)
+}
+
+/// Decides on a change from this host's findings and those of the other members, with their names.
+fn judge(
+    candidates: &[Candidate],
+    own: &HostFindings,
+    others: &[(String, Option<HostFindings>)],
+) -> TrialReport {
+    let tested: Vec<_> = others
+        .iter()
+        .filter_map(|(name, findings)| Some((name, findings.as_ref()?)))
+        .collect();
+    let mut report = TrialReport {
+        objection: own.describe_loop("this host").or_else(|| {
+            tested
+                .iter()
+                .find_map(|(name, other)| other.describe_loop(name))
+        }),
+        notes: Vec::new(),
+    };
+    if candidates.iter().all(Candidate::is_router) {
         report.objection = report
             .objection
             .map(|cause| format!("{cause}. {ROUTER_LOOP_ADVICE}"));
     }
-    let is_any_cut_off = others
-        .iter()
-        .flat_map(|(_, findings)| findings)
-        .any(|other| other.is_cut_off && other.is_affected);
-    if is_any_cut_off
-        && candidates
-            .iter()
-            .all(|candidate| *candidate.zone() == UpstreamZone::Public)
-    {
-        report.notes.push(CUT_OFF_ADVICE.to_owned());
-    }
-    report
-}
 
-/// Decides on a change from this host's findings and those of the other members, with their names.
-fn judge(own: &HostFindings, others: &[(String, Option<HostFindings>)]) -> TrialReport {
-    let mut report = TrialReport {
-        objection: own.describe_loop("this host"),
-        notes: Vec::new(),
-    };
     // A host that would not use the servers need not reach them, if another one does.
-    let work_elsewhere = others
+    let (cut_off, served): (Vec<_>, Vec<_>) = tested
         .iter()
-        .flat_map(|(_, findings)| findings)
-        .any(|other| other.is_affected && !other.is_cut_off);
-    if own.is_cut_off && (own.is_affected || !work_elsewhere) {
+        .copied()
+        .filter(|(_, other)| other.is_affected)
+        .partition(|(_, other)| other.is_cut_off);
+    if own.is_cut_off && (own.is_affected || served.is_empty()) {
         let cause = format!("the test fails on this host: {}", own.describe_failures());
         report.objection.get_or_insert(cause);
     } else if own.is_affected && !own.failures.is_empty() {
@@ -91,20 +89,22 @@ fn judge(own: &HostFindings, others: &[(String, Option<HostFindings>)]) -> Trial
     report.notes.extend(own.describe_overrides("this host"));
 
     for (name, findings) in others {
-        let Some(findings) = findings else {
-            report
+        match findings {
+            Some(findings) => report.notes.extend(findings.describe_overrides(name)),
+            None => report
                 .notes
-                .push(format!("The member {name} has not finished its test."));
-            continue;
-        };
-        report.objection = report.objection.or_else(|| findings.describe_loop(name));
-        report.notes.extend(findings.describe_overrides(name));
-        if findings.is_cut_off && findings.is_affected {
-            let failures = findings.describe_failures();
-            report.notes.push(format!(
-                "The member {name} cannot reach these servers, and gets no answers: {failures}."
-            ));
+                .push(format!("The member {name} has not finished its test.")),
         }
+    }
+    for (name, findings) in &cut_off {
+        let failures = findings.describe_failures();
+        report.notes.push(format!(
+            "The member {name} cannot reach these servers, and gets no answers: {failures}."
+        ));
+    }
+    let is_public = |candidate: &Candidate| *candidate.zone() == UpstreamZone::Public;
+    if !cut_off.is_empty() && candidates.iter().all(is_public) {
+        report.notes.push(CUT_OFF_ADVICE.to_owned());
     }
     report
 }
@@ -112,6 +112,8 @@ fn judge(own: &HostFindings, others: &[(String, Option<HostFindings>)]) -> Trial
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    const PUBLIC: [Candidate; 1] = [Candidate::Reset(UpstreamZone::Public)];
 
     #[test]
     fn a_host_that_would_not_use_the_servers_need_not_reach_them() {
@@ -123,9 +125,9 @@ mod tests {
             is_affected: true,
             ..HostFindings::default()
         };
-        assert!(judge(&own, &[]).objection.is_some());
+        assert!(judge(&PUBLIC, &own, &[]).objection.is_some());
         assert_eq!(
-            judge(&own, &[("b".to_owned(), Some(other))]).objection,
+            judge(&PUBLIC, &own, &[("b".to_owned(), Some(other))]).objection,
             None
         );
     }
@@ -139,16 +141,18 @@ mod tests {
             ..HostFindings::default()
         };
         let mut others = vec![("b".to_owned(), Some(cut_off)), ("c".to_owned(), None)];
-        let report = judge(&HostFindings::default(), &others);
+        let report = judge(&PUBLIC, &HostFindings::default(), &others);
         assert_eq!(report.objection, None);
-        assert!(report.notes[0].contains("b cannot reach"), "{report:?}");
-        assert!(report.notes[1].contains("c has not finished"), "{report:?}");
+        assert!(report.notes[1].contains("b cannot reach"), "{report:?}");
+        assert!(report.notes[0].contains("c has not finished"), "{report:?}");
 
         others[1].1 = Some(HostFindings {
             looping: ["public names".to_owned()].into(),
             ..HostFindings::default()
         });
-        let objection = judge(&HostFindings::default(), &others).objection.unwrap();
+        let objection = judge(&PUBLIC, &HostFindings::default(), &others)
+            .objection
+            .unwrap();
         assert!(objection.ends_with("public names back to c"), "{objection}");
     }
 }
