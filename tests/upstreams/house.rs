@@ -252,7 +252,7 @@ impl House {
         Host::launch(command, ports, Some(namespace))
     }
 
-    /// Starts dnsmasq as OpenWrt sets it up, with the first host as its upstream. It knows that
+    /// Starts dnsmasq as `OpenWrt` sets it up, with the first host as its upstream. It knows that
     /// host and the laptop in `domain`.
     pub(super) fn openwrt(&self, domain: &str) -> anyhow::Result<OutsideServer> {
         self.dnsmasq(&format!(
@@ -325,7 +325,7 @@ pub(super) fn await_cluster(hosts: &[&Host]) -> anyhow::Result<()> {
 /// Makes the router the default gateway of a host.
 ///
 /// The address moves to a bridge. If the tests run in a container, a server whose default route uses
-/// a veth interface would take the gateway for Docker's.
+/// a veth interface would believe that it is on Docker's bridge.
 fn connect_to_router(network: &VirtualNetwork, host: usize) -> anyhow::Result<()> {
     let address = network.address(host);
     let commands = format!(

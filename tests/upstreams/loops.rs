@@ -70,6 +70,7 @@ fn a_router_that_forwards_only_one_zone_to_this_host_can_get_all_other_names() -
     let nas = house.home(Nas)?;
     nas.output("upstreams set quad9 --zone example.org")?;
     nas.output(&format!("upstreams set {ROUTER}"))?;
+    ensure_loop(&nas, "reset --zone example.org")?;
     nas.ensure_answers(&[
         (WWW, GOOGLE.plain_answer),
         ("www.example.org", QUAD9.answer),

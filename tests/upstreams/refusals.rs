@@ -109,9 +109,11 @@ fn mistyped_input_is_refused_and_named() -> anyhow::Result<()> {
             reply.rcode(Rcode::NXDOMAIN).soa(60, 60).send()
         })?;
         let host = Host::forwarding_to(&original)?;
+        let working = resolver(2)?;
         let many: Vec<_> = (1..=16).map(|last| format!("127.0.1.{last}")).collect();
         for (arguments, named) in [
             ("qaud9", "qaud9"),
+            (&format!("{} family", working.addr()), "family"),
             ("127.0.0.300 --force", "127.0.0.300"),
             ("tsl://127.0.0.1 --force", "tsl"),
             ("/etc/resolv.conf --force", "file"),
