@@ -7,7 +7,7 @@ use portolan_authority::active_zones::{ActiveZone, ActiveZones};
 use portolan_basic::template::Template;
 use portolan_config::{Located, PluginDirectives, ServerBlock, SourcePosition};
 use portolan_corefile::source::LocalDataKind;
-use portolan_forward::{ForwardConfig, ForwardStanza, Resolver, UpstreamOrigin};
+use portolan_forward::{ForwardConfig, Resolver};
 use portolan_problems::Problem;
 use portolan_proto::{Class, Name, Opcode, Qname, Rtype};
 use portolan_server::tsig::TsigRequirement;
@@ -254,12 +254,6 @@ impl ActiveServerBlock {
     /// Returns the location of the block's `forward` directive with this index.
     pub(crate) fn stanza_location(&self, number: usize) -> Option<String> {
         self.stanza_locations.get(number).cloned()
-    }
-
-    /// Returns the `forward` directive with this index, if its upstreams come from the settings.
-    pub(crate) fn chosen_stanza(&self, number: usize) -> Option<&Arc<ForwardStanza>> {
-        let stanza = self.resolver.as_ref()?.stanzas().get(number)?;
-        (stanza.origin() == UpstreamOrigin::Setting).then_some(stanza)
     }
 
     /// Returns the location of the line for `name` among those that were merged into the `forward`

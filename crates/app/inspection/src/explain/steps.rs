@@ -2,7 +2,7 @@
 
 use portolan_config::DirectivePlace;
 use portolan_corefile::source::LocalDataKind;
-use portolan_forward::UpstreamStatus;
+use portolan_forward::{Resolver, UpstreamOrigin, UpstreamStatus};
 use portolan_pool::POOL;
 use portolan_proto::{Name, Rtype};
 use portolan_server::{PassReason, QueryTrace, QueryTraceResult, TraceStepOutcome, allow_private};
@@ -78,7 +78,7 @@ pub(crate) fn steps(
     for (name, written) in &block.stages {
         let is_repeated = steps.last().is_some_and(|step| step.step == *name);
         let kind = QueryStepKind::classify(block, name);
-        let mut answering = block.answering_location(name, trace);
+        let answering = block.answering_location(name, trace);
         let summary = match kind {
             QueryStepKind::Layers if !is_repeated => {
                 let (result, text) = local_summary(collected, trace, block, name, is_answered);
@@ -99,23 +99,7 @@ pub(crate) fn steps(
             QueryStepKind::Cache => cache_summary(trace, is_over),
             QueryStepKind::Forward => {
                 stanza += 1;
-                let summary = forward_summary(trace, stanza - 1, is_over);
-                let chosen = block.chosen_stanza(stanza - 1);
-                let is_idle = matches!(
-                    summary.0,
-                    ExplanationStepResult::Skipped | ExplanationStepResult::NotReached
-                );
-                // The zones of the settings have no lines that a reader would look for.
-                if is_idle
-                    && chosen
-                        .is_some_and(|stanza| !stanza.forwarded_zones().contains(&Name::root()))
-                {
-                    continue;
-                }
-                if chosen.is_some() {
-                    answering = Some("settings".to_owned());
-                }
-                summary
+                forward_summary(trace, stanza - 1, is_over)
             }
             QueryStepKind::Dns64
                 if collected.facts.rtype == Rtype::AAAA && trace.effective_type == Rtype::A =>
@@ -153,9 +137,7 @@ pub(crate) fn steps(
             _ => false,
         };
         let location = match kind {
-            QueryStepKind::Forward => {
-                answering.or_else(|| block.forward_location(stanza - 1, &trace.effective_name))
-            }
+            QueryStepKind::Forward => block.forward_location(stanza - 1, &trace.effective_name),
             _ => answering.or_else(|| pool_location(collected, block, name)),
         };
         steps.push(ExplanationStep {
@@ -166,6 +148,33 @@ pub(crate) fn steps(
             rows: rows(collected, trace, block, name, is_authorized),
         });
     }
+    with_settings_marked(steps, block)
+}
+
+/// Gives the `forward` directives from the settings that location. Those for zones are left out unless they
+/// take part, because they have no lines that a reader would look for.
+fn with_settings_marked(
+    mut steps: Vec<ExplanationStep>,
+    block: &ActiveServerBlock,
+) -> Vec<ExplanationStep> {
+    let mut stanzas = block.resolver.iter().flat_map(Resolver::stanzas);
+    steps.retain_mut(|step| {
+        if DirectiveKind::from_name(&step.step) != DirectiveKind::Forward {
+            return true;
+        }
+        let Some(stanza) = stanzas
+            .next()
+            .filter(|stanza| stanza.origin() == UpstreamOrigin::Setting)
+        else {
+            return true;
+        };
+        step.written = Some("settings".to_owned());
+        let is_idle = matches!(
+            step.result,
+            ExplanationStepResult::Skipped | ExplanationStepResult::NotReached
+        );
+        !is_idle || stanza.forwarded_zones().iter().any(Name::is_root)
+    });
     steps
 }
 

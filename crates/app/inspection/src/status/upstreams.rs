@@ -19,10 +19,7 @@ impl StatusCollector {
         // Of several series with one address, the first counts.
         let sent: HashMap<_, _> = sent.iter().rev().map(|(to, count)| (to, *count)).collect();
         let layout = self.view.active_config.load();
-        let mut zones = zones_by_upstream(&layout);
-        for names in zones.values_mut() {
-            names.sort_by_key(|name| !is_forward_name(name));
-        }
+        let zones = zones_by_upstream(&layout);
         upstreams(&layout)
             .into_iter()
             .map(|(upstream, written)| UpstreamItem {
@@ -31,11 +28,7 @@ impl StatusCollector {
                 backup: upstream.is_backup,
                 zones: zones
                     .get(&upstream.address)
-                    .into_iter()
-                    .flatten()
-                    .take(MAX_LISTED_ZONES)
-                    .map(|zone| display_name(zone))
-                    .collect(),
+                    .map_or_default(|zones| first_zones(zones)),
                 written,
                 state: upstream.state.to_owned(),
                 round_trip_ms: upstream.round_trip.map(|time| {
@@ -48,6 +41,18 @@ impl StatusCollector {
             })
             .collect()
     }
+}
+
+/// Returns the names of a few zones, of which the reverse ones come last.
+fn first_zones(zones: &[&Name]) -> Vec<String> {
+    let (forward, reverse): (Vec<&Name>, Vec<_>) =
+        zones.iter().partition(|zone| is_forward_name(zone));
+    forward
+        .into_iter()
+        .chain(reverse)
+        .take(MAX_LISTED_ZONES)
+        .map(display_name)
+        .collect()
 }
 
 /// Returns the upstreams in configuration order, each with the location of its `forward` directive.
