@@ -1,10 +1,12 @@
 //! Tests of a lab with two DNS hosts and a machine that only supplies sites, of which one is away.
 
 use std::fs;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use anyhow::{Context as _, ensure};
 use portolan_testkit::cluster::{TestCluster, TestNode};
 use portolan_testkit::http::HttpRequest;
+use portolan_testkit::upstream::ReplyBuilder;
 use portolan_testkit::wait::eventually;
 use serde_json::Value;
 use tempfile::TempDir;
@@ -13,6 +15,9 @@ use super::fixture::{await_held, await_status, command, with_one_seed};
 use crate::dns::upstream::ScriptedUpstream;
 
 const CADDYFILE: &str = "wiki.example.org, dns.example.org {\n\treverse_proxy 192.0.2.7:3000\n}\n";
+
+/// The upstream of each DNS host, in its own namespace. Different ones would be reported.
+const UPSTREAM: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 5335);
 
 /// The numbers of the nodes. The first is the seed.
 const FIRST: usize = 0;
@@ -178,7 +183,11 @@ fn start_lab() -> anyhow::Result<(TestCluster, Surroundings)> {
                 .directives
                 .push(format!("proxy-names {}", files.display()));
         } else {
-            let upstream = node.host().enter(|| ScriptedUpstream::answering(60))?;
+            let upstream = node.host().enter(|| {
+                ScriptedUpstream::start_at(UPSTREAM, |query| {
+                    ReplyBuilder::to(query).soa(60, 60).send()
+                })
+            })?;
             let forward = format!("forward . {}", upstream.addr());
             node.settings
                 .directives

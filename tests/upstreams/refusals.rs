@@ -6,12 +6,14 @@ use portolan_testkit::netns::NetworkNamespace;
 use portolan_testkit::servers::{self, free_address};
 use portolan_testkit::tls::{CertificateValidity, TestAuthority};
 use portolan_testkit::upstream::ReplyBuilder;
+use portolan_testkit::wait::eventually;
 
-use super::host::{Host, WWW, ensure_has, forward_with, resolver, respond};
+use super::host::{Host, WWW, ensure_has, forward_with, one_line, resolver, respond};
 use super::house::Machine::Nas;
 use super::house::{House, UNLISTED};
 use crate::dns::unbound::Unbound;
 use crate::dns::upstream::{ScriptedUpstream, after};
+use crate::querylog::fixture::BEARER;
 use crate::support::portolan;
 
 #[test]
@@ -70,6 +72,14 @@ fn a_forced_change_is_made_and_the_advice_names_the_way_back() -> anyhow::Result
     host.ensure_answers(&[(WWW, "")])?;
     host.server
         .await_output("status", &["portolan upstreams set"])?;
+    eventually(|| {
+        let explanation = one_line(&host.run("explain other.example.com", "")?);
+        ensure_has(&explanation, &["REFUSED", "portolan upstreams set"])?;
+        ensure_has(
+            &host.get("/upstreams", &[BEARER])?,
+            &["No upstream answers"],
+        )
+    })?;
 
     // Going back is tested too.
     drop(original);
