@@ -20,7 +20,7 @@ use crate::upstreams::{
 /// The result of a change of the upstreams.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct UpstreamChangeReport {
-    /// What has been set, and where that has no effect, in sentences.
+    /// A message that describes the change and names the hosts on which it has no effect.
     pub text: String,
 }
 

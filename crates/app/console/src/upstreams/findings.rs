@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::candidate::{Candidate, MarkedCandidate, prepare};
 
-/// What one host has found. Members send it to each other.
+/// The result of testing a change on one host. A member returns it to the host that asked for the test.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct HostFindings {

@@ -26,11 +26,11 @@ pub(crate) struct RouterRequest {
     domain: Option<Name>,
 }
 
-/// What the names of the router's devices say about its domain.
+/// The router's domain, as derived from the names of its devices.
 #[derive(Debug, PartialEq, Eq)]
 enum RouterDomain {
     Found(Name),
-    /// The domain exists on the Internet too, so it is not taken without a word from the user.
+    /// The domain exists on the Internet too, so it is used only if the user names it.
     Public(Name),
     Unknown,
 }

@@ -151,7 +151,7 @@ pub(crate) fn steps(
     with_settings_marked(steps, block)
 }
 
-/// Gives the `forward` directives from the settings that location. Those for zones are left out unless they
+/// Marks the `forward` directives that come from the settings. Those for zones are left out unless they
 /// take part, because they have no lines that a reader would look for.
 fn with_settings_marked(
     mut steps: Vec<ExplanationStep>,

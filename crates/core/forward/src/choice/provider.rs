@@ -12,7 +12,7 @@ pub struct Provider {
     pub name: &'static str,
     /// Its name on a page.
     pub label: &'static str,
-    /// What it blocks, in a few words.
+    /// A short description of the sites that the provider blocks.
     pub filtering: &'static str,
     addresses: [Ipv4Addr; 2],
     /// The name in its certificate.

@@ -28,7 +28,7 @@ struct WatchedName {
     has_arrived: AtomicBool,
 }
 
-/// The time after which a name is forgotten if nobody has asked for the result. It outlasts a trial.
+/// How long a name is watched if its result is never collected. It is longer than a trial.
 const WATCH_TIME: Duration = Duration::from_secs(30);
 
 const MAX_NAMES: usize = 256;
@@ -80,7 +80,7 @@ impl LoopWatch {
             }
         }
 
-        // Nobody asks a member for its result after a change has been refused.
+        // A refused change leaves its names here, because their results are never collected.
         let is_abandoned = names.last().is_some_and(|latest| now() >= latest.until);
         if is_abandoned && let Some(_writer) = self.writer.try_lock() {
             self.store(self.unexpired());

@@ -55,7 +55,7 @@ pub struct ServerVerdict {
     pub outcome: TrialOutcome,
 }
 
-/// What a server has done with the queries of a trial, from best to worst.
+/// The result of a trial for one server. The variants are ordered from best to worst.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TrialOutcome {
     /// It answers.
