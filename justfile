@@ -38,7 +38,7 @@ lint-scripts:
     grep --recursive --files-with-matches --extended-regexp '^#(!.*| shellcheck shell=)bash' scripts .ci .github | xargs shellcheck --external-sources
 
 # The Python files that Ruff and mypy check. Add each new one.
-python-files := "tests/console/upstreams.py tests/stored/make_sample.py"
+python-files := "scripts/link/mocks.py scripts/link/used_functions.py tests/console/upstreams.py tests/stored/make_sample.py"
 
 # Check the style and the types of Python files.
 [group('checks')]
@@ -80,7 +80,7 @@ native := if arch() == "arm" { "armv7" } else { arch() }
 native-target := native + "-unknown-linux-musl" + if arch() == "arm" { "eabihf" } else { "" }
 architectures := "x86_64 aarch64 armv7"
 
-# Packing the relocations saves half a megabyte.
+# Packing the relocations saves half a megabyte. The linker runs the server, as internals/design.md explains.
 # Build the static binary, target/TARGET/dist/portolan. This machine's is copied to dist/portolan.
 [group('packaging')]
 dist target=native-target:
@@ -88,10 +88,13 @@ dist target=native-target:
     set -euo pipefail
     . scripts/common.sh
     target={{ quote(target) }}
+    select_architecture "${target%%-*}"
     is_native "${target%%-*}" || use_cross_compiler "${target%%-*}"
+    linker=CARGO_TARGET_$(tr a-z- A-Z_ <<<"$target")_LINKER
+    export PORTOLAN_LINKER=${!linker:-cc} PORTOLAN_EMULATOR=$emulator
     PORTOLAN_REVISION="$(git rev-parse --short HEAD)" PORTOLAN_BUILD_TIME="{{ committed }}" \
         cargo rustc --profile dist --locked --bin portolan --target {{ target }} -- \
-        -C link-arg=-Wl,-z,pack-relative-relocs
+        -C linker="$PWD/scripts/link/by-use" -C link-arg=-Wl,-z,pack-relative-relocs
     if is_native "${target%%-*}"; then install -D target/{{ target }}/dist/portolan dist/portolan; fi
 
 # Build the Debian package into dist/. `just deb aarch64` builds it for another architecture.

@@ -336,11 +336,13 @@ rust_toolchain() {
 static_toolchain() {
     local target debian compiler emulator system
     select_architecture "$1"
+    # scripts/link/by-use runs the server under QEMU, also for this machine's architecture.
+    install_packages "$emulator=qemu-user" python3=python3 openssl=openssl
     if is_native "$1"; then
         install_packages musl-gcc=musl-tools
     else
         system=${compiler%-gcc}
-        install_packages "$compiler=gcc-${system//_/-}" "/usr/$system/include/stdint.h=libc6-dev-$debian-cross" "$emulator=qemu-user"
+        install_packages "$compiler=gcc-${system//_/-}" "/usr/$system/include/stdint.h=libc6-dev-$debian-cross"
     fi
     if [ ! -d "$(rustc --print target-libdir --target "$target")" ]; then
         say "Installing Rust's standard library for $target"
