@@ -111,8 +111,7 @@ fn a_thousand_zone_files_share_one_watcher_and_a_few_threads() -> anyhow::Result
         .filter_map(|entry| fs::read_link(entry.ok()?.path()).ok())
         .filter(|link| link.as_os_str() == "anon_inode:inotify");
     assert_eq!(instances.count(), 1);
-    // UDP workers and the query runtime have a thread for each core.
-    let max_threads = 24 + 2 * std::thread::available_parallelism()?.get();
+    let max_threads = 28;
     // On a busy machine, each slow read gets a thread of its own, which ends once it is idle.
     eventually_within(Duration::from_mins(1), || {
         let threads = fs::read_dir(format!("{process}/task"))?.count();

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use portolan_config::{LoadedConfig, LogLevel, ValidatedConfig};
+use portolan_server::multisocket;
 use portolan_telemetry::log;
 use portolan_telemetry::log::LogGuard;
 use portolan_telemetry::metrics::{BuildInfo, MetricsRegistry};
@@ -58,6 +59,15 @@ pub(crate) fn runtime_builder(name: &str, threads: usize) -> Builder {
         .thread_keep_alive(BLOCKING_THREAD_KEEP_ALIVE)
         .enable_all();
     builder
+}
+
+/// Returns the number of threads of the query runtime.
+pub(crate) fn query_threads(config: &ValidatedConfig) -> usize {
+    let listeners = config
+        .blocks
+        .iter()
+        .filter_map(|block| Some(block.value.multisocket.as_ref()?.value));
+    multisocket::query_threads(listeners).get()
 }
 
 /// Returns whether the environment or a server block enables debug messages.

@@ -52,9 +52,9 @@ use crate::plugin::{LoadDeadlines, PluginFactory};
 use crate::priority::LowPriorityThreads;
 use crate::privileges::{PrivilegeDrop, PrivilegeDropResult};
 use crate::process::{
-    log_warnings, new_metrics_registry, print_banner, runtime_builder, start_log,
+    log_warnings, new_metrics_registry, print_banner, query_threads, runtime_builder, start_log,
 };
-use crate::services::{SharedServices, cores};
+use crate::services::SharedServices;
 use crate::signals::{SignalListener, SignalRequest};
 use crate::socket_activation::inherited_sockets;
 use crate::start_announcement::StartAnnouncement;
@@ -151,7 +151,7 @@ pub fn serve(options: &ServerOptions, plugins: &[PluginFactory]) -> anyhow::Resu
         .on_thread_stop(low_priority.on_thread_stop())
         .build()
         .context(NO_THREADS)?;
-    let queries = runtime_builder("query", cores())
+    let queries = runtime_builder("query", query_threads(&loaded.config))
         .build()
         .context(NO_THREADS)?;
 

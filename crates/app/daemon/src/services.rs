@@ -17,6 +17,7 @@ use portolan_inspection::upstreams::ChosenUpstreams;
 use portolan_members::MemberReports;
 use portolan_runtime::Tasks;
 use portolan_runtime::readiness::Readiness;
+use portolan_server::multisocket::default_sockets;
 use portolan_server::{ClientLimits, FailedNameLog, InheritedSockets, RefusedClientLog, Server};
 use portolan_state::{
     MemberRequests, RECOVERY_DIRECTORY, SettingsPolicy, SharedSettings, StateDirectory,
@@ -122,6 +123,7 @@ impl SharedServices {
         let builder =
             TableBuilderHandle::spawn(TableBuilder::new(Arc::clone(&table)), registry, &tasks)?;
 
+        let threads = queries.metrics().num_workers();
         let descriptors = raise_descriptor_limit();
         let memory = portolan_memory::limit().unwrap_or(u64::MAX);
         let limits = ClientLimits::within_descriptors(descriptors).within_memory(memory);
@@ -131,7 +133,7 @@ impl SharedServices {
             Arc::clone(&table),
             server_metrics.clone(),
             limits,
-            cores(),
+            default_sockets().get(),
         )
         .with_inherited_sockets(sockets);
 
@@ -161,7 +163,7 @@ impl SharedServices {
             wan,
             readiness: readiness.clone(),
             queries: queries.clone(),
-            threads: cores(),
+            threads,
             memory_limit: memory,
             tasks: tasks.clone(),
         };
@@ -186,7 +188,7 @@ impl SharedServices {
                 queries: queries.clone(),
                 metrics: forward::ForwardMetrics::register(registry)?,
                 max_in_flight: limits.pending,
-                socket_budget: forward::SocketBudget::from_limits(descriptors, memory, cores()),
+                socket_budget: forward::SocketBudget::from_limits(descriptors, memory, threads),
                 challenges: Arc::default(),
             },
             cluster: ClusterServices::register(member_requests, registry)?,
@@ -280,9 +282,4 @@ fn raise_descriptor_limit() -> u64 {
         Ok((soft, _)) => soft,
         Err(_) => 1024,
     }
-}
-
-/// Returns the number of cores that the process may use, respecting CPU quotas.
-pub(crate) fn cores() -> usize {
-    std::thread::available_parallelism().map_or(1, std::num::NonZero::get)
 }

@@ -22,8 +22,8 @@ pub const FORM: DirectiveSyntax = DirectiveSyntax::new("multisocket [SOCKETS]")
 /// first one with the directive sets them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SocketOptions {
-    /// The number of sockets, each with its own reader thread: 1 to 1,024. Defaults to one per
-    /// available core.
+    /// The number of sockets, each with its own reader thread: 1 to 1,024. `None` stands for
+    /// [`default_sockets`], and occurs only without the directive.
     pub count: Option<NonZeroUsize>,
     /// The receive buffer size to request for each socket, in octets. Default 4 MiB.
     pub receive_buffer: Option<usize>,
@@ -44,6 +44,7 @@ impl SocketOptions {
     /// Returns whether `other` would configure a socket in the same way as these options.
     pub(crate) fn has_same_effect(self, other: Self) -> bool {
         let effective = |options: Self| Self {
+            count: Some(options.count.unwrap_or_else(default_sockets)),
             receive_buffer: Some(options.receive_buffer_or_default()),
             ..options
         };
@@ -62,6 +63,29 @@ impl Default for SocketOptions {
     }
 }
 
+/// Returns the number of sockets of an address without the directive.
+pub fn default_sockets() -> NonZeroUsize {
+    cores().min(MAX_DEFAULT_SOCKETS)
+}
+
+/// Returns the number of threads for connections and waiting queries. It follows the listener with the
+/// most sockets, so that one directive lets all transports use more cores.
+pub fn query_threads(listeners: impl Iterator<Item = SocketOptions>) -> NonZeroUsize {
+    threads_on(cores(), listeners)
+}
+
+fn threads_on(cores: NonZeroUsize, listeners: impl Iterator<Item = SocketOptions>) -> NonZeroUsize {
+    listeners
+        .filter_map(|options| options.count)
+        .fold(MAX_DEFAULT_SOCKETS, Ord::max)
+        .min(cores)
+}
+
+/// Returns the number of cores that the process may use, respecting CPU quotas.
+fn cores() -> NonZeroUsize {
+    std::thread::available_parallelism().unwrap_or(NonZeroUsize::MIN)
+}
+
 /// Parses the `multisocket` directive of a server block.
 pub fn setup(
     scope: &mut DirectiveParseContext<'_>,
@@ -69,8 +93,10 @@ pub fn setup(
 ) -> Option<Located<SocketOptions>> {
     let directive = scope.once(written)?;
     let sockets = sockets(&mut ArgumentCursor::arguments(scope.plugin, directive));
+    let count = scope.sink.ok_or_record(sockets).flatten();
     let mut multisocket = SocketOptions {
-        count: scope.sink.ok_or_record(sockets).flatten(),
+        // As in CoreDNS, the directive without a number uses every core.
+        count: Some(count.unwrap_or_else(cores)),
         ..SocketOptions::default()
     };
     scope.properties(directive, |words, _| {
@@ -127,6 +153,10 @@ fn switch(words: &mut ArgumentCursor<'_>) -> Result<bool, ConfigError> {
     }
 }
 
+/// One worker answers far more than a home asks, and each has its own buffers and pages of the heap. The second
+/// one answers while the first is interrupted.
+const MAX_DEFAULT_SOCKETS: NonZeroUsize = NonZeroUsize::new(2).expect("two is not zero");
+
 /// The maximum number of sockets per address, as in CoreDNS.
 const MAX_SOCKETS: usize = 1024;
 
@@ -139,3 +169,26 @@ const MIN_BUFFER: usize = 4096;
 
 /// The maximum buffer size in octets, which exceeds any realistic kernel limit.
 const MAX_BUFFER: usize = 1 << 30;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_large_host_gets_more_threads_only_from_the_directive() {
+        for (cores, counts, expected) in [
+            (1, &[][..], 1),
+            (16, &[], 2),
+            (16, &[1], 2),
+            (16, &[8, 4], 8),
+            (4, &[8], 4),
+        ] {
+            let listeners = counts.iter().map(|count| SocketOptions {
+                count: NonZeroUsize::new(*count),
+                ..SocketOptions::default()
+            });
+            let threads = threads_on(NonZeroUsize::new(cores).unwrap(), listeners);
+            assert_eq!(threads.get(), expected, "{cores} cores, {counts:?}");
+        }
+    }
+}
