@@ -48,12 +48,16 @@ impl<S: AsyncRead + Unpin> FrameReader<S> {
                 .await
                 .map_err(|_| io::ErrorKind::TimedOut)??;
         }
+        // Most messages arrive in one piece, and need no second timer.
+        if let Some(message) = self.take_message() {
+            return Ok(message);
+        }
         timeout(read, async {
             loop {
+                self.fill().await?;
                 if let Some(message) = self.take_message() {
                     return Ok(message);
                 }
-                self.fill().await?;
             }
         })
         .await

@@ -1,6 +1,6 @@
 //! Pipelined DNS messages on a byte stream (RFC 7766), with or without TLS (RFC 7858).
 
-use std::io;
+use std::io::{self, IoSlice};
 use std::num::NonZeroU32;
 use std::pin::pin;
 use std::sync::Arc;
@@ -227,24 +227,52 @@ async fn write_all(
     mut outgoing: mpsc::Receiver<Box<QueuedResponse>>,
     limit: Duration,
 ) {
-    while let Some(next) = outgoing.recv().await {
-        let written = async {
-            writer.write_all(&next.framed).await?;
-            writer.flush().await
+    while let Some(first) = outgoing.recv().await {
+        // The responses to pipelined queries share one system call, and one TLS record.
+        let mut length = first.framed.len();
+        let mut batch = vec![*first];
+        while length < WRITE_BATCH_SIZE
+            && let Ok(next) = outgoing.try_recv()
+        {
+            length += next.framed.len();
+            batch.push(*next);
+        }
+
+        let Ok(Ok(())) = timeout(limit, write_batch(&mut writer, &batch)).await else {
+            return;
         };
-        match timeout(limit, written).await {
-            Ok(Ok(())) => {
-                if let Some(permit_tx) = next.permit_tx {
-                    // The transfer that is waiting for the permit may have ended.
-                    drop(permit_tx.send(next.permit));
-                }
+        for written in batch {
+            if let Some(permit_tx) = written.permit_tx {
+                // The transfer that is waiting for the permit may have ended.
+                drop(permit_tx.send(written.permit));
             }
-            Ok(Err(_)) | Err(_) => return,
         }
     }
     // Send the TLS `close_notify` alert (RFC 8446 §6.1). The client may already be gone.
     drop(timeout(limit, writer.shutdown()).await);
 }
+
+async fn write_batch(
+    writer: &mut (impl AsyncWrite + Unpin),
+    batch: &[QueuedResponse],
+) -> io::Result<()> {
+    let mut slices: Vec<_> = batch
+        .iter()
+        .map(|response| IoSlice::new(&response.framed))
+        .collect();
+    let mut rest = slices.as_mut_slice();
+    while !rest.is_empty() {
+        match writer.write_vectored(rest).await? {
+            0 => return Err(io::ErrorKind::WriteZero.into()),
+            written => IoSlice::advance_slices(&mut rest, written),
+        }
+    }
+    writer.flush().await
+}
+
+/// The number of octets up to which responses are combined into one write. It is small, because the client
+/// has only the time of one response to accept them.
+const WRITE_BATCH_SIZE: usize = 4 << 10;
 
 /// The number of unsent octets on a connection above which the reader yields to the writer.
 const YIELD_THRESHOLD: usize = 16 * 1024;

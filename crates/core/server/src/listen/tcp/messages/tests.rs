@@ -1,4 +1,6 @@
+use std::pin::Pin;
 use std::sync::atomic::Ordering;
+use std::task::{Context, Poll};
 
 use tokio_util::sync::CancellationToken;
 
@@ -59,4 +61,80 @@ fn the_connection_with_the_most_unsent_bytes_is_evicted() {
     assert_eq!(closed(), [false, true, false]);
     senders[0].send(&[], false, permit());
     assert_eq!(closed(), [true, true, false]);
+}
+
+#[tokio::test]
+async fn queued_responses_share_a_write_and_survive_a_partial_one() {
+    let large = WRITE_BATCH_SIZE;
+    for (lengths, capacity, expected) in [
+        (&[30, 40, 50][..], usize::MAX, &[126][..]),
+        (&[30, 40, 50], 50, &[50, 50, 26]),
+        (&[30, large, 50], usize::MAX, &[large + 34, 52]),
+    ] {
+        let families = testing::shared(testing::table(&[])).families;
+        let (responses, queue) = mpsc::channel(10);
+        let sender = ResponseSender {
+            responses,
+            buffered: Arc::default(),
+            connections: Arc::new(ConnectionRegistry::new(ClientLimits::default(), families)),
+        };
+        let permits = Arc::new(Semaphore::new(10));
+        let mut sent = Vec::new();
+        for (number, length) in (1..).zip(lengths) {
+            let response = vec![number; *length];
+            let permit = Arc::clone(&permits).try_acquire_owned().unwrap();
+            sender.send(&response, false, permit);
+            sent.extend(framed(&response));
+        }
+        drop(sender);
+
+        let mut writer = RecordingWriter {
+            capacity,
+            writes: Vec::new(),
+        };
+        write_all(&mut writer, queue, Duration::from_mins(1)).await;
+        let written: Vec<_> = writer.writes.iter().map(Vec::len).collect();
+        assert_eq!(written, expected);
+        assert_eq!(writer.writes.concat(), sent);
+        assert_eq!(permits.available_permits(), 10);
+    }
+}
+
+/// A writer that takes up to `capacity` octets in each write, and keeps them.
+struct RecordingWriter {
+    capacity: usize,
+    writes: Vec<Vec<u8>>,
+}
+
+impl AsyncWrite for RecordingWriter {
+    fn poll_write(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        octets: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        self.poll_write_vectored(context, &[IoSlice::new(octets)])
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        _: &mut Context<'_>,
+        slices: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        let taken: Vec<u8> = slices
+            .iter()
+            .flat_map(|slice| slice.iter().copied())
+            .take(self.capacity)
+            .collect();
+        let length = taken.len();
+        self.writes.push(taken);
+        Poll::Ready(Ok(length))
+    }
+
+    fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(Ok(()))
+    }
 }
