@@ -13,6 +13,7 @@ use smallvec::SmallVec;
 pub use self::block::BlockSign;
 use crate::qname::name_length;
 use crate::query::{RawRecord, skip_name};
+use crate::scan::soa_minimum;
 use crate::{
     Class, Edns, ExtendedDnsError, Flags, HEADER_LEN, MAX_NAME, Name, OPTION_EDE,
     OPTION_TCP_KEEPALIVE, Qname, Rcode, Rtype,
@@ -362,12 +363,7 @@ impl<'a> Record<'a> {
     /// Returns the MINIMUM field of a SOA record, which is the negative caching TTL (RFC 2308 §4).
     /// Returns `None` for other types.
     pub fn soa_minimum(&self) -> Option<u32> {
-        if self.rtype != Rtype::SOA {
-            return None;
-        }
-        self.rdata()
-            .last_chunk::<4>()
-            .map(|octets| u32::from_be_bytes(*octets))
+        soa_minimum(self.rtype, self.rdata())
     }
 }
 

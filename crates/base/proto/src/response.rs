@@ -337,9 +337,14 @@ fn relay_message(
     end(out, query, head.rcode, edns, counts, limit);
 }
 
+/// The number of octets that most responses fit into.
+const USUAL_RESPONSE_LEN: usize = 256;
+
 /// Clears `out` and writes the header, with zero record counts, and the question.
 fn begin(out: &mut Vec<u8>, query: &Query<'_>, flags: u16) {
     out.clear();
+    // A caller may have given the buffer away to parse it. It would then grow in many steps.
+    out.reserve(USUAL_RESPONSE_LEN);
     out.extend_from_slice(&query.id.to_be_bytes());
     out.extend_from_slice(&flags.to_be_bytes());
     out.extend_from_slice(&[0, 1, 0, 0, 0, 0, 0, 0]);

@@ -5,15 +5,32 @@ use std::iter::repeat_n;
 use crate::query::{RawRecord, skip_name};
 use crate::{HEADER_LEN, Rtype, Section};
 
-/// The type and data of one record that [`scan_records`] found.
+/// The type, TTL and data of one record that [`scan_records`] found.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ScannedRecord<'a> {
     /// The section that contains the record.
     pub section: Section,
     /// The record type.
     pub rtype: Rtype,
+    /// The TTL field, as it is written.
+    pub ttl: u32,
     /// The record data. Names in it may be compressed.
     pub rdata: &'a [u8],
+}
+
+impl ScannedRecord<'_> {
+    /// Returns the MINIMUM field of a SOA record, or `None` for other types.
+    pub fn soa_minimum(&self) -> Option<u32> {
+        soa_minimum(self.rtype, self.rdata)
+    }
+}
+
+/// Returns the last field of `rdata` if it is that of a SOA record.
+pub(crate) fn soa_minimum(rtype: Rtype, rdata: &[u8]) -> Option<u32> {
+    if rtype != Rtype::SOA {
+        return None;
+    }
+    rdata.last_chunk().copied().map(u32::from_be_bytes)
 }
 
 /// Iterates over the records of a message with one question, including its OPT record.
@@ -29,6 +46,7 @@ pub fn scan_records(message: &[u8]) -> impl Iterator<Item = ScannedRecord<'_>> {
         Some(ScannedRecord {
             section,
             rtype: record.rtype,
+            ttl: record.ttl,
             rdata: record.rdata,
         })
     })

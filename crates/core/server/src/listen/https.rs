@@ -53,7 +53,12 @@ async fn run(connection: ClientConnection, stream: impl ByteStream + 'static) {
     let answering = Arc::clone(&session);
     let service = service_fn(move |request| {
         let open = HttpRequestGuard::begin(&answering);
-        async move { Ok::<_, !>(exchange::respond(&open.0.connection, request).await) }
+        let request = exchange::read_head(&answering.connection, request);
+        async move {
+            let connection = &open.0.connection;
+            let result = exchange::answer(connection, request).await;
+            Ok::<_, !>(exchange::respond(connection, result))
+        }
     });
     let builder = builder();
     let mut http = pin!(builder.serve_connection(TokioIo::new(stream), service));

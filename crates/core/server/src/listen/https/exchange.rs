@@ -4,10 +4,10 @@ use std::net::SocketAddr;
 
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Full};
-use hyper::body::Incoming;
+use hyper::body::{Body as _, Incoming};
 use hyper::header::{ALLOW, CACHE_CONTROL, CONTENT_TYPE, HeaderValue};
 use hyper::{HeaderMap, Request, Response, StatusCode};
-use portolan_proto::{Message, Query, QueryReadError, Rcode, Section};
+use portolan_proto::{Query, QueryReadError, Rcode, Rtype, Section, scan_records};
 use tokio::time::timeout;
 
 use super::request;
@@ -22,12 +22,39 @@ struct UnsentResponseBody {
     _reservation: BufferReservation,
 }
 
-/// Returns the HTTP response to a request and counts its status code.
-pub(super) async fn respond(
+/// A request whose head has been read.
+pub(super) struct QueryRequest {
+    client: SocketAddr,
+    /// The DNS message of a GET request, `None` for a POST, or the status for an invalid request.
+    in_url: Result<Option<Vec<u8>>, StatusCode>,
+    body: Incoming,
+}
+
+/// Takes what the answer needs from the head of a request, and frees the rest. No memory limit would cover
+/// it while the request waits, and it would be copied with each move of the future.
+pub(super) fn read_head(
     connection: &ClientConnection,
     request: Request<Incoming>,
+) -> Result<QueryRequest, StatusCode> {
+    let (head, body) = request.into_parts();
+    let client = client(connection, &head.headers)?;
+    if let Some(problem) = request::wrong_path(&head, client.ip()) {
+        let failures = &connection.listener.shared.client_failures;
+        failures.on_failure(problem, now());
+    }
+    Ok(QueryRequest {
+        client,
+        in_url: request::message(&head),
+        body,
+    })
+}
+
+/// Returns the HTTP response for the result of a request, and counts its status code.
+pub(super) fn respond(
+    connection: &ClientConnection,
+    result: Result<Vec<u8>, StatusCode>,
 ) -> Response<Full<Bytes>> {
-    let response = match answer(connection, request).await {
+    let response = match result {
         Ok(octets) => success(connection, octets),
         Err(status) => failure(connection, status),
     };
@@ -46,27 +73,26 @@ impl AsRef<[u8]> for UnsentResponseBody {
 }
 
 /// Returns the DNS response to the query in a request, or the HTTP status of the error.
-async fn answer(
+pub(super) async fn answer(
     connection: &ClientConnection,
-    request: Request<Incoming>,
+    request: Result<QueryRequest, StatusCode>,
 ) -> Result<Vec<u8>, StatusCode> {
-    let (head, body) = request.into_parts();
-    let in_url = request::message(&head);
-    let client = client(connection, &head.headers)?;
-    if let Some(problem) = request::wrong_path(&head, client.ip()) {
-        let failures = &connection.listener.shared.client_failures;
-        failures.on_failure(problem, now());
-    }
-    // Free the head now, because no memory limit covers it while waiting for the body or an
-    // upstream.
-    drop(head);
+    let QueryRequest {
+        client,
+        in_url,
+        body,
+    } = request?;
     let in_url_octets = in_url.iter().flatten().map(Vec::len).sum();
     let reservation = connection.reserve(ConnectionBufferKind::Unfinished, in_url_octets);
     // Read the body before rejecting the request, because some clients treat a reset stream as a
     // failure.
-    let body = timeout(connection.limits.read, read_body(connection, body))
-        .await
-        .map_err(|_| StatusCode::REQUEST_TIMEOUT)??;
+    let body = if body.is_end_stream() {
+        Vec::new()
+    } else {
+        timeout(connection.limits.read, read_body(connection, body))
+            .await
+            .map_err(|_| StatusCode::REQUEST_TIMEOUT)??
+    };
     let message = in_url?.unwrap_or(body);
     if let Err(
         QueryReadError::Ignore
@@ -183,14 +209,15 @@ fn tracked_response(connection: &ClientConnection, octets: Vec<u8>) -> Response<
 /// Returns the number of seconds for which a response may be cached: its lowest TTL, and for a
 /// negative response at most the SOA MINIMUM (RFC 8484 §5.1).
 fn freshness(response: &[u8]) -> u32 {
-    let Ok(message) = Message::parse(response.to_vec()) else {
-        return 0;
-    };
-    let ttls = message.records().map(|record| match record.soa_minimum() {
-        Some(minimum) if record.section == Section::Authority => record.ttl.min(minimum),
-        _ => record.ttl,
-    });
-    ttls.min().unwrap_or(0)
+    scan_records(response)
+        // The TTL field of an OPT record holds flags.
+        .filter(|record| record.rtype != Rtype::OPT)
+        .map(|record| match record.soa_minimum() {
+            Some(minimum) if record.section == Section::Authority => record.ttl.min(minimum),
+            _ => record.ttl,
+        })
+        .min()
+        .unwrap_or(0)
 }
 
 /// The estimated memory overhead of one HTTP stream, in octets.
