@@ -1,6 +1,7 @@
 //! The `template` directive: answers that are computed from the question.
 
 mod data;
+mod fixed;
 mod setup;
 mod unknown_fields;
 
@@ -18,6 +19,7 @@ use portolan_server::{DnsRequest, QueryStage, QueryStageResult, RuleIndex};
 use portolan_zone::read_record;
 
 use self::data::{DataField, NameMatch, QueryData};
+use self::fixed::FixedRecords;
 pub(crate) use self::setup::{FORM, setup};
 use crate::install::{DirectiveInstallContext, ServerBlockHandlers};
 use crate::pattern::ComparableRegex;
@@ -83,13 +85,20 @@ impl Eq for RecordTemplate {}
 #[derive(Debug)]
 struct TemplateStage {
     /// The directives, in configuration order.
-    templates: Vec<Template>,
-    /// The fields that each of them reads. Making the others would be most of the cost of a query.
-    fields: Vec<Vec<DataField>>,
+    templates: Vec<PreparedTemplate>,
     /// The positions in `templates`, by zone.
     index: RuleIndex,
     /// The name of the block's view; empty if it has none.
     view: String,
+}
+
+/// A directive, with what is the same for all of its queries.
+#[derive(Debug)]
+struct PreparedTemplate {
+    settings: Template,
+    /// The fields that its records read. Making the others would be most of the cost of a query.
+    fields: Vec<DataField>,
+    fixed: Option<FixedRecords>,
 }
 
 impl QueryStage for TemplateStage {
@@ -106,32 +115,11 @@ impl QueryStage for TemplateStage {
     }
 
     fn answer(&self, request: &DnsRequest<'_>) -> QueryStageResult {
-        let query = request.query;
-        let Some((settings, fields)) = self.find(query) else {
+        let Some(template) = self.find(request.query) else {
             return QueryStageResult::Next;
         };
-        let zone = settings
-            .zones
-            .iter()
-            .filter(|zone| query.qname.is_within(zone))
-            .max_by_key(|zone| zone.label_count());
-        let name = query.qname.to_text();
-        let Some((zone, found)) = zone.zip(settings.find_match(&name)) else {
-            return QueryStageResult::Failed("no pattern of this template matches".to_owned());
-        };
-        let data = QueryData {
-            request,
-            zone,
-            name: &name,
-            rtype: settings.rtype.unwrap_or(query.qtype),
-            found,
-            view: &self.view,
-        };
-        let rendered = data
-            .to_value(fields)
-            .ok_or_else(|| "the question is too large".to_owned())
-            .and_then(|data| settings.render(&data, query.qclass));
-        match rendered {
+        let settings = &template.settings;
+        match template.records(request, &self.view) {
             Ok(records) => {
                 let reply = DecodedReply {
                     rcode: settings.rcode,
@@ -154,19 +142,63 @@ impl TemplateStage {
             }
         }
         Self {
-            fields: templates.iter().map(Template::used_fields).collect(),
-            templates,
+            templates: templates.into_iter().map(PreparedTemplate::new).collect(),
             index,
             view: view.to_owned(),
         }
     }
 
-    /// Returns the first template that does not pass the query on, with the fields that it reads.
-    fn find(&self, query: &Query<'_>) -> Option<(&Template, &[DataField])> {
+    /// Returns the first template that does not pass the query on.
+    fn find(&self, query: &Query<'_>) -> Option<&PreparedTemplate> {
         let position = self.index.first(&query.qname, None, |position| {
-            self.templates[position].handles_in_zone(&query.qname, query.qtype, query.qclass)
+            let settings = &self.templates[position].settings;
+            settings.handles_in_zone(&query.qname, query.qtype, query.qclass)
         })?;
-        Some((self.templates.get(position)?, self.fields.get(position)?))
+        self.templates.get(position)
+    }
+}
+
+impl PreparedTemplate {
+    fn new(settings: Template) -> Self {
+        Self {
+            fields: settings.used_fields(),
+            fixed: FixedRecords::new(&settings.records),
+            settings,
+        }
+    }
+
+    /// Returns the records for a query that the template handles, or the reason why it fails.
+    fn records(&self, request: &DnsRequest<'_>, view: &str) -> Result<Vec<ReplyRecord>, String> {
+        let settings = &self.settings;
+        let query = request.query;
+        if let Some(fixed) = &self.fixed
+            && query.qclass == Class::IN
+            && settings.matches(&query.qname)
+        {
+            return Ok(fixed.for_name(&query.qname));
+        }
+
+        let zone = settings
+            .zones
+            .iter()
+            .filter(|zone| query.qname.is_within(zone))
+            .max_by_key(|zone| zone.label_count());
+        let name = query.qname.to_text();
+        let (zone, found) = zone
+            .zip(settings.find_match(&name))
+            .ok_or("no pattern of this template matches")?;
+        let data = QueryData {
+            request,
+            zone,
+            name: &name,
+            rtype: settings.rtype.unwrap_or(query.qtype),
+            found,
+            view,
+        };
+        let data = data
+            .to_value(&self.fields)
+            .ok_or("the question is too large")?;
+        settings.render(&data, query.qclass)
     }
 }
 
@@ -187,7 +219,12 @@ impl Template {
         }
         let mut zones = self.fallthrough.iter().flat_map(|it| &it.zones);
         let falls_through = is_other_type || zones.any(|zone| qname.is_within(zone));
-        if self.patterns.is_empty() || !falls_through {
+        !falls_through || self.matches(qname)
+    }
+
+    /// Returns whether one of the patterns matches a name, or there are none.
+    fn matches(&self, qname: &Qname) -> bool {
+        if self.patterns.is_empty() {
             return true;
         }
         let name = qname.to_text();

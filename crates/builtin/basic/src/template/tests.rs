@@ -145,7 +145,7 @@ fn an_invalid_record_is_a_failure() {
 #[test]
 fn queries_that_do_not_match_fall_through() {
     let mut template = template(&["^a"], &["{{ .Name }} 1 IN A 192.0.2.1"]);
-    template.templates[0].rtype = Some(Rtype::A);
+    template.templates[0].settings.rtype = Some(Rtype::A);
     for (qname, qtype, class, is_next) in [
         ("a.test", Rtype::A, Class::IN, false),
         ("a.test", Rtype::AAAA, Class::IN, true),
@@ -187,7 +187,7 @@ fn a_query_of_type_any_is_answered_by_a_template_that_has_records() {
     let record = "{{ .Name }} 60 IN {{ .Type }} 192.0.2.1";
     for (answers, expected) in [(&[record][..], Some(Rtype::A)), (&[], None)] {
         let mut stage = template(&[], answers);
-        stage.templates[0].rtype = Some(Rtype::A);
+        stage.templates[0].settings.rtype = Some(Rtype::A);
         let rtype = match answer(&stage, "a.test", Rtype::ANY, Class::IN) {
             QueryStageResult::Reply(reply, _) => Some(reply.records[0].rtype),
             QueryStageResult::Next => None,
@@ -200,7 +200,33 @@ fn a_query_of_type_any_is_answered_by_a_template_that_has_records() {
 #[test]
 fn a_query_of_type_any_passes_a_template_of_another_type_that_does_not_match() {
     let mut stage = template(&["^_acme"], &["{{ .Name }} 60 IN TXT x"]);
-    stage.templates[0].rtype = Some(Rtype::TXT);
+    stage.templates[0].settings.rtype = Some(Rtype::TXT);
     let result = answer(&stage, "www.test", Rtype::ANY, Class::IN);
     assert!(matches!(result, QueryStageResult::Next), "{result:?}");
+}
+
+#[test]
+fn records_that_are_parsed_once_equal_the_rendered_ones() {
+    for (text, is_fixed) in [
+        ("{{ .Name }} 60 IN A 192.0.2.1", true),
+        ("{{.Name}} TXT \"a }} b\"", true),
+        ("other.test. 60 CH TXT a", true),
+        ("{{ .Name }}example. 60 IN A 192.0.2.1", false),
+        ("{{ .Name }} 60 IN CNAME a.{{ .Zone }}", false),
+        ("{{ .Zone }} 60 IN A 192.0.2.1", false),
+        ("{{ .Name }} 60 IN A no-address", false),
+    ] {
+        let prepared = template(&["^a"], &[text]);
+        assert_eq!(prepared.templates[0].fixed.is_some(), is_fixed, "{text}");
+        let mut rendering = template(&["^a"], &[text]);
+        rendering.templates[0].fixed = None;
+
+        for qname in ["A.b.test", "a-1.test", "unmatched.test", "b.open.test"] {
+            assert_eq!(
+                first_record(&prepared, qname),
+                first_record(&rendering, qname),
+                "{text} for {qname}"
+            );
+        }
+    }
 }
