@@ -1,7 +1,9 @@
 //! Sends the rows of a source to the record table, and announces its progress once they are served.
 
 use portolan_proto::Name;
-use portolan_table::{LoadState, RecordChangeBatch, SourceRecordsUpdate, TableLayerId};
+use portolan_table::{
+    LargeSourceUpdate, LoadState, RecordChangeBatch, SourceRecordsUpdate, TableLayerId,
+};
 use tokio::sync::{mpsc, oneshot, watch};
 
 /// The channel from a source's task to the record table, with the [`LoadState`] of the source.
@@ -70,13 +72,30 @@ impl RowSender {
         if changes.is_empty() && expected.is_empty() && reached <= self.sent {
             return Ok(());
         }
-        let state = self.state.clone();
-        let published =
-            (reached > self.sent).then(|| Box::new(move || reached.announce(&state)) as _);
         let batch = RecordChangeBatch {
             changes,
             expected,
-            published,
+            ..self.announcing(reached)
+        };
+        self.send_batch(batch, reached).await
+    }
+
+    /// Sends like [`send`](Self::send), for sources that may have very many rows.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the record table has shut down.
+    pub async fn send_large(
+        &mut self,
+        large_changes: Vec<LargeSourceUpdate>,
+        reached: LoadState,
+    ) -> Result<(), TableClosed> {
+        if large_changes.is_empty() && reached <= self.sent {
+            return Ok(());
+        }
+        let batch = RecordChangeBatch {
+            large_changes,
+            ..self.announcing(reached)
         };
         self.send_batch(batch, reached).await
     }
@@ -102,11 +121,22 @@ impl RowSender {
         };
         let batch = RecordChangeBatch {
             changes,
-            expected: Vec::new(),
             published: Some(Box::new(published)),
+            ..RecordChangeBatch::default()
         };
         self.send_batch(batch, reached).await?;
         is_done.await.map_err(|_| TableClosed)
+    }
+
+    /// Returns an empty batch that raises the state to `reached` once it is served.
+    fn announcing(&self, reached: LoadState) -> RecordChangeBatch {
+        let state = self.state.clone();
+        let published =
+            (reached > self.sent).then(|| Box::new(move || reached.announce(&state)) as _);
+        RecordChangeBatch {
+            published,
+            ..RecordChangeBatch::default()
+        }
     }
 
     async fn send_batch(

@@ -10,6 +10,7 @@
 //! keeps only the hash slots of its owners.
 
 mod layer;
+mod pending;
 mod sources;
 mod write;
 
@@ -17,18 +18,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use layer::TableLayerState;
+use pending::PendingRows;
 use portolan_proto::Name;
 use sources::RecordSourceRegistry;
 
 use crate::change_log::ChangeLog;
 use crate::claim::{SourcedRecords, claims_at};
 use crate::listing::explain;
-use crate::packed::PackedRows;
 use crate::snapshot::LayerLookupParams;
 use crate::{
-    EarlierNames, NameChange, NameCounts, NameHistory, RecordServingStatus, RecordSource,
-    RecordTable, SourceRecordsUpdate, TableLayerId, TableLayerOptions, TableLayerStats,
-    TableRecordListing, TableSnapshot, TableStats,
+    EarlierNames, NameChange, NameCounts, NameHistory, RecordRow, RecordServingStatus,
+    RecordSource, RecordTable, SourceRecordsUpdate, TableLayerId, TableLayerOptions,
+    TableLayerStats, TableRecordListing, TableSnapshot, TableStats,
 };
 
 /// The single writer of a [`RecordTable`], which applies changes from sources and publishes
@@ -48,7 +49,7 @@ pub struct TableBuilder {
     layers: BTreeMap<TableLayerId, TableLayerState>,
     sources: RecordSourceRegistry,
     /// The new rows of each changed source, until they are published.
-    pending: BTreeMap<TableLayerId, BTreeMap<RecordSource, PackedRows>>,
+    pending: BTreeMap<TableLayerId, BTreeMap<RecordSource, PendingRows>>,
     /// The most recently added and removed names.
     change_log: ChangeLog<NameChange>,
     name_counts: NameCounts,
@@ -101,7 +102,7 @@ impl TableBuilder {
             .sources
             .of_layer(id)
             .into_iter()
-            .map(|source| (source, PackedRows::default()))
+            .map(|source| (source, PendingRows::default()))
             .collect();
         self.pending.insert(id, withdrawals);
         self.write_pending();
@@ -113,13 +114,23 @@ impl TableBuilder {
     /// Returns `false` and drops the change if its table layer does not exist, so that late updates
     /// cannot bring back a removed layer.
     pub fn apply(&mut self, change: SourceRecordsUpdate) -> bool {
-        let is_known = self.layers.contains_key(&change.layer);
+        self.apply_rows(change.layer, change.source, change.rows)
+    }
+
+    /// Does the same as [`apply`](Self::apply) for rows that are made one after another.
+    pub(crate) fn apply_rows(
+        &mut self,
+        layer: TableLayerId,
+        source: RecordSource,
+        rows: impl IntoIterator<Item = RecordRow>,
+    ) -> bool {
+        let is_known = self.layers.contains_key(&layer);
         if is_known {
-            let of_layer = self.pending.entry(change.layer).or_default();
-            let is_https = change.source.facts().is_https();
+            let rows = PendingRows::new(rows, source.facts().is_https(), &self.draft);
+            let of_layer = self.pending.entry(layer).or_default();
             // An insertion would keep the known key, whose facts may be older.
-            of_layer.remove(&change.source);
-            of_layer.insert(change.source, PackedRows::new(&change.rows, is_https));
+            of_layer.remove(&source);
+            of_layer.insert(source, rows);
         }
         is_known
     }

@@ -62,8 +62,8 @@ pub use lookup::{LayerLookupResult, MAX_CHAIN, WildcardMatch, is_public_rrset};
 pub use merge::MAX_VALUES;
 pub use origin::{OriginItem, SourceOrigin};
 pub use row::{
-    HoldReason, RecordChangeBatch, RecordRow, RowStanding, RowState, Sharing, SourceRecordsUpdate,
-    TableLayerId, TableLayerOptions, WildcardDepth,
+    HoldReason, LargeSourceUpdate, RecordChangeBatch, RecordRow, RowStanding, RowState, Sharing,
+    SourceRecordsUpdate, TableLayerId, TableLayerOptions, WildcardDepth,
 };
 pub use snapshot::{NameEntries, TableSnapshot};
 pub use source::{Annotation, LocalSource, RecordSource};

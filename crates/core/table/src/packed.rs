@@ -1,8 +1,7 @@
 //! A compact byte encoding of rows.
 //!
-//! A source's rows are held in this form until they are written. A hosts file delivers a forward
-//! and a reverse row for every name at once; packed, each needs half the memory of a [`RecordRow`]
-//! and no allocation of its own.
+//! A source's rows are held in this form until they are written. Each needs half the memory of a
+//! [`RecordRow`], and no allocation of its own.
 
 use portolan_proto::{Name, Rdata};
 
@@ -10,12 +9,12 @@ use crate::RecordRow;
 use crate::row_marks::RowMarks;
 use crate::row_type::StoredRecordType;
 
-/// A source's rows, encoded consecutively in one buffer: owner length u8, value length u8, type u8,
+/// Rows of one source, encoded consecutively in one buffer: owner length u8, value length u8, type u8,
 /// marks u8, TTL u32, owner, value.
 #[derive(Debug, Default)]
 pub(crate) struct PackedRows {
     count: usize,
-    octets: Box<[u8]>,
+    octets: Vec<u8>,
 }
 
 /// A borrowed view of one record in a `PackedRows` buffer. Records sort by owner name, then in the
@@ -32,35 +31,28 @@ pub(crate) struct PackedRow<'a> {
 }
 
 impl PackedRows {
-    /// Encodes the rows of one source. If the source is a site, `is_https` says whether it has TLS.
-    pub(crate) fn new(rows: &[RecordRow], is_https: Option<bool>) -> Self {
-        let length = rows
-            .iter()
-            .map(|row| ROW_HEADER_LEN + row.owner.as_wire().len() + value_length(&row.rdata))
-            .sum();
-        let mut octets = Vec::with_capacity(length);
-        for row in rows {
-            let owner = row.owner.as_wire();
-            octets.extend_from_slice(&[short(owner.len()), short(value_length(&row.rdata))]);
-            octets.push(StoredRecordType::from_rdata(&row.rdata).octet());
-            let state = row.state;
-            octets.push(RowMarks { state, is_https }.octet());
-            octets.extend_from_slice(&row.ttl.to_le_bytes());
-            octets.extend_from_slice(owner);
-            row.rdata.write_to(&mut octets);
-        }
-        Self {
-            count: rows.len(),
-            octets: octets.into(),
-        }
+    /// Appends a row. If its source is a site, `is_https` says whether it has TLS.
+    pub(crate) fn push(&mut self, row: &RecordRow, is_https: Option<bool>) {
+        let owner = row.owner.as_wire();
+        let value_length = value_length(&row.rdata);
+        let state = row.state;
+        let octets = &mut self.octets;
+        octets.reserve(ROW_HEADER_LEN + owner.len() + value_length);
+        octets.extend_from_slice(&[short(owner.len()), short(value_length)]);
+        octets.push(StoredRecordType::from_rdata(&row.rdata).octet());
+        octets.push(RowMarks { state, is_https }.octet());
+        octets.extend_from_slice(&row.ttl.to_le_bytes());
+        octets.extend_from_slice(owner);
+        row.rdata.write_to(octets);
+        self.count += 1;
+    }
+
+    pub(crate) fn shrink_to_fit(&mut self) {
+        self.octets.shrink_to_fit();
     }
 
     pub(crate) fn len(&self) -> usize {
         self.count
-    }
-
-    pub(crate) fn is_empty(&self) -> bool {
-        self.count == 0
     }
 
     /// Iterates over the rows with their offsets.
@@ -118,6 +110,14 @@ const ROW_HEADER_LEN: usize = 8;
 mod tests {
     use super::*;
 
+    fn pack(rows: &[RecordRow]) -> PackedRows {
+        let mut packed = PackedRows::default();
+        for row in rows {
+            packed.push(row, None);
+        }
+        packed
+    }
+
     #[test]
     fn rows_survive_a_round_trip() {
         let long = format!("{}.example", ["a".repeat(60), "b".repeat(60)].join("."));
@@ -128,7 +128,7 @@ mod tests {
             ("c.example", Rdata::Cname(".".parse().unwrap()), 5),
         ]
         .map(|(owner, rdata, ttl)| RecordRow::new(owner.parse().unwrap(), rdata, ttl));
-        let packed = PackedRows::new(&rows, None);
+        let packed = pack(&rows);
         assert_eq!(packed.len(), rows.len());
         assert_eq!(packed.iter().count(), rows.len());
         for ((at, found), row) in packed.iter().zip(&rows) {
@@ -155,7 +155,7 @@ mod tests {
                 ttl,
             )
         };
-        let packed = PackedRows::new(&[row(1, 60), row(1, 5), row(2, 60)], None);
+        let packed = pack(&[row(1, 60), row(1, 5), row(2, 60)]);
         let [first, second, third]: [PackedRow<'_>; 3] = packed
             .iter()
             .map(|(_, row)| row)

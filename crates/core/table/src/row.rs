@@ -108,11 +108,23 @@ pub struct SourceRecordsUpdate {
     pub rows: Vec<RecordRow>,
 }
 
+/// Like a [`SourceRecordsUpdate`], for a source with so many rows that they should not all exist at once.
+pub struct LargeSourceUpdate {
+    /// The record table layer that the source belongs to.
+    pub layer: TableLayerId,
+    /// The source whose rows are replaced.
+    pub source: RecordSource,
+    /// Makes the rows, and frees what they were made from. Without any, the source is withdrawn.
+    pub rows: Box<dyn Iterator<Item = RecordRow> + Send>,
+}
+
 /// A set of source changes that become visible atomically.
 #[derive(Default)]
 pub struct RecordChangeBatch {
     /// The changes, in the order in which they are applied.
     pub changes: Vec<SourceRecordsUpdate>,
+    /// Further changes, which are applied after those.
+    pub large_changes: Vec<LargeSourceUpdate>,
     /// The names that a source may soon add, so that other answers for them get a short TTL.
     pub expected: Vec<(TableLayerId, Name)>,
     /// Called once the changes are visible to every query that begins
@@ -205,10 +217,30 @@ impl SourceRecordsUpdate {
     }
 }
 
+impl From<LargeSourceUpdate> for SourceRecordsUpdate {
+    fn from(update: LargeSourceUpdate) -> Self {
+        Self {
+            layer: update.layer,
+            source: update.source,
+            rows: update.rows.collect(),
+        }
+    }
+}
+
+impl fmt::Debug for LargeSourceUpdate {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("LargeSourceUpdate")
+            .field("layer", &self.layer)
+            .field("source", &self.source)
+            .finish_non_exhaustive()
+    }
+}
+
 impl fmt::Debug for RecordChangeBatch {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("RecordChangeBatch")
             .field("changes", &self.changes)
+            .field("large_changes", &self.large_changes)
             .finish_non_exhaustive()
     }
 }

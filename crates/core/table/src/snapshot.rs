@@ -368,7 +368,7 @@ const BLOCKS: usize = 16;
 /// The number of shards in a `ShardBlock`.
 const SHARDS: usize = 16;
 
-const TOTAL_SHARDS: u16 = 4096;
+pub(crate) const TOTAL_SHARDS: u16 = 4096;
 
 const _: () = assert!(GROUPS * BLOCKS * SHARDS == TOTAL_SHARDS as usize);
 

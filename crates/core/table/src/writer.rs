@@ -15,9 +15,9 @@ use tokio_util::sync::CancellationToken;
 
 use crate::change_history::NameChangeLog;
 use crate::{
-    EarlierNames, NameCounts, RecordChangeBatch, RecordChangeFeed, RecordServingStatus,
-    SourceRecordsUpdate, TableBuilder, TableLayerId, TableLayerOptions, TableRecordListing,
-    TableStats,
+    EarlierNames, LargeSourceUpdate, NameCounts, RecordChangeBatch, RecordChangeFeed,
+    RecordServingStatus, SourceRecordsUpdate, TableBuilder, TableLayerId, TableLayerOptions,
+    TableRecordListing, TableStats,
 };
 
 /// The time for which changes are collected after a snapshot is published. A burst of changes
@@ -347,11 +347,27 @@ impl TableBuilderTask {
             self.metrics.changes.inc();
             self.builder.apply(change);
         }
+        for change in batch.large_changes {
+            self.metrics.changes.inc();
+            self.apply_large(change);
+        }
         for (layer, name) in &batch.expected {
             self.builder.expect_name(*layer, name);
         }
         self.unpublished.extend(batch.published);
         self.needs_publish = true;
+    }
+
+    fn apply_large(&mut self, change: LargeSourceUpdate) {
+        let Some(feed) = self.feeds.get(&change.layer) else {
+            self.builder
+                .apply_rows(change.layer, change.source, change.rows);
+            return;
+        };
+        // A feed keeps all rows anyway.
+        let change = change.into();
+        feed.apply(std::slice::from_ref(&change));
+        self.builder.apply(change);
     }
 
     fn pass_to_feeds(&self, changes: &[SourceRecordsUpdate]) {
@@ -482,6 +498,45 @@ mod tests {
         tokio::time::sleep(COALESCE_INTERVAL).await;
         assert_eq!(published.load(Ordering::Relaxed), 3);
         assert_eq!(table.load().serial(), before + 2);
+    }
+
+    #[tokio::test]
+    async fn a_large_change_reaches_the_table_and_the_feed() {
+        let (handle, table, _stop) = start();
+        let feed = RecordChangeFeed::default();
+        let subscription = feed.subscribe(Arc::default());
+        let name = |number: usize| format!("n{number}.test").parse::<Name>().unwrap();
+        for (layer, feed) in [(TableLayerId(0), None), (TableLayerId(1), Some(feed))] {
+            handle
+                .add_layer(layer, TableLayerOptions::default(), feed)
+                .await;
+            for numbers in [0..1_000, 500..1_200] {
+                let address = portolan_proto::Rdata::A([192, 0, 2, 1].into());
+                let rows = numbers
+                    .clone()
+                    .map(move |number| RecordRow::new(name(number), address.clone(), 60));
+                let (done, is_done) = oneshot::channel();
+                let batch = RecordChangeBatch {
+                    large_changes: vec![LargeSourceUpdate {
+                        layer,
+                        source: RecordSource::config(),
+                        rows: Box::new(rows),
+                    }],
+                    published: Some(Box::new(move || done.send(()).unwrap())),
+                    ..RecordChangeBatch::default()
+                };
+                handle.batches().send(batch).await.unwrap();
+                is_done.await.unwrap();
+
+                let snapshot = table.load();
+                let served =
+                    (0..2_000).filter(|number| snapshot.find(name(*number).as_wire()).has(layer));
+                assert!(served.eq(numbers));
+            }
+        }
+        assert_eq!(handle.counts().await.0.names, 700);
+        let fed: Vec<_> = subscription.take();
+        assert_eq!(fed.iter().map(|(_, rows)| rows.len()).sum::<usize>(), 700);
     }
 
     /// An observer that takes as long as the test wants.

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use super::pending::PendingRows;
 use crate::listing::SourcesByNumber;
-use crate::packed::PackedRows;
 use crate::snapshot::NameHashSlot;
 use crate::{NameCounts, RecordSource, TableLayerId};
 
@@ -42,7 +42,7 @@ impl RecordSourceRegistry {
         &mut self,
         layer: TableLayerId,
         source: RecordSource,
-        rows: &PackedRows,
+        rows: &PendingRows,
         name_counts: &mut NameCounts,
     ) -> Option<u32> {
         let key = (layer, source);

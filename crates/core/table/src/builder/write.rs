@@ -4,6 +4,7 @@ use portolan_proto::{Name, is_reverse};
 
 use super::TableBuilder;
 use super::layer::{RowCounts, TableLayerState};
+use super::pending::{PARTS, part_of};
 use crate::change_log::ChangeLog;
 use crate::claim::{
     RecordPriority, SourcedRecord, SourcedRecords, claims_at, claims_of, encode_provenance,
@@ -17,19 +18,34 @@ use crate::shard::{
 use crate::snapshot::NameHashSlot;
 use crate::{NameChange, TableLayerId, wire};
 
-/// The new rows of one changed source.
+/// A changed source, with the owners that have been written for it so far.
+struct ChangedSource {
+    /// The source's number in the `RecordSourceRegistry`.
+    number: u32,
+    /// The sorted hash slots of its owners.
+    hash_slots: Vec<NameHashSlot>,
+    /// The number of its owners, without reverse names.
+    names: usize,
+}
+
+/// The new rows of one changed source in one part.
 struct ChangedSourceRows {
     /// The source's number in the `RecordSourceRegistry`.
     source: u32,
+    /// The source's position among the changed sources of its layer.
+    position: usize,
     rows: PackedRows,
 }
+
+/// The new rows of the changed sources of a layer, for each part.
+type ChangedParts = [Vec<ChangedSourceRows>; PARTS];
 
 /// A reference to one new row, with its owner's hash slot. It is kept to twelve bytes, because
 /// there is one per row.
 #[derive(Clone, Copy)]
 struct PackedRowRef {
     hash_slot: NameHashSlot,
-    /// The index of the row's source in the list of changed sources.
+    /// The index of the row's source in the list of its part.
     source_index: u32,
     /// The offset of the row in the source's packed rows.
     at: u32,
@@ -63,18 +79,18 @@ struct OwnerNameUpdate<'a> {
     rows: &'a [PackedRowRef],
 }
 
-/// The working state for writing the pending changes of one table layer into the next snapshot.
+/// The working state for writing one part of the pending changes of a table layer into the next snapshot.
 struct TableLayerWriter<'a> {
     id: TableLayerId,
-    /// The new rows of the changed sources.
+    /// The new rows of the changed sources in this part.
     changed: &'a [ChangedSourceRows],
     layer: &'a mut TableLayerState,
     /// The total number of names in all table layers, without reverse names.
     names: usize,
     /// The ancestor names to rewrite, because their existence or the wildcard below them may have
     /// changed.
-    stale_ancestors: Vec<Name>,
-    change_log: ChangeLog<OwnerChange>,
+    stale_ancestors: &'a mut Vec<Name>,
+    change_log: &'a mut ChangeLog<OwnerChange>,
 }
 
 impl TableBuilder {
@@ -85,63 +101,73 @@ impl TableBuilder {
             let Some(mut layer) = self.layers.remove(&id) else {
                 continue;
             };
-            let mut changed = Vec::with_capacity(changes.len());
+            let mut sources = Vec::with_capacity(changes.len());
+            let mut parts: ChangedParts = std::array::from_fn(|_| Vec::new());
             for (source, rows) in changes {
                 let name_counts = &mut self.name_counts;
-                if let Some(source) = self.sources.find_or_open(id, source, &rows, name_counts) {
-                    changed.push(ChangedSourceRows { source, rows });
+                let Some(number) = self.sources.find_or_open(id, source, &rows, name_counts) else {
+                    continue;
+                };
+                let position = sources.len();
+                sources.push(ChangedSource {
+                    number,
+                    hash_slots: Vec::with_capacity(rows.len()),
+                    names: 0,
+                });
+                for (part, rows) in rows.into_parts() {
+                    parts[part].push(ChangedSourceRows {
+                        source: number,
+                        position,
+                        rows,
+                    });
                 }
             }
 
-            self.write_layer(id, &mut layer, &changed);
+            self.write_layer(id, &mut layer, &mut sources, parts);
 
-            for ChangedSourceRows { source, rows } in changed {
-                if rows.is_empty() {
-                    self.sources.close(source);
-                }
+            for source in sources {
+                self.register_owners(source);
             }
             self.layers.insert(id, layer);
         }
     }
 
-    /// Writes the new records of the `changed` sources of one table layer into the draft of the
+    /// Writes the new records of the changed `sources` of one table layer into the draft of the
     /// next snapshot.
     fn write_layer(
         &mut self,
         id: TableLayerId,
         layer: &mut TableLayerState,
-        changed: &[ChangedSourceRows],
+        sources: &mut [ChangedSource],
+        parts: ChangedParts,
     ) {
-        let mut row_refs = self.hash_rows(changed);
-        let previous_slots = self.replace_hash_slots(changed, &row_refs);
+        let previous_slots = self.take_previous_slots(sources);
+        let mut later_slots = previous_slots.as_slice();
+        let mut stale_ancestors = Vec::new();
+        let mut change_log = ChangeLog::default();
 
-        let mut writer = TableLayerWriter {
-            id,
-            changed,
-            layer,
-            names: self.name_counts.names,
-            stale_ancestors: Vec::new(),
-            change_log: ChangeLog::default(),
-        };
-        writer.sort_and_deduplicate(&mut row_refs);
-        for (changed, names) in changed.iter().zip(writer.count_names_by_source(&row_refs)) {
-            self.sources
-                .recount(changed.source, names, &mut self.name_counts);
+        for (part, changed) in parts.into_iter().enumerate() {
+            let slots = split_leading(&mut later_slots, |slot| part_of(slot.hash_slot) == part);
+            let mut writer = TableLayerWriter {
+                id,
+                changed: &changed,
+                layer,
+                names: self.name_counts.names,
+                stale_ancestors: &mut stale_ancestors,
+                change_log: &mut change_log,
+            };
+            let mut row_refs = self.hash_rows(&changed);
+            writer.sort_and_deduplicate(&mut row_refs);
+            writer.note_owners(&row_refs, sources);
+            self.write_shards(&mut writer, slots, &row_refs);
+            self.name_counts.names = writer.names;
         }
 
-        self.write_shards(&mut writer, &previous_slots, &row_refs);
-
-        self.name_counts.names = writer.names;
-        let TableLayerWriter {
-            stale_ancestors,
-            change_log,
-            ..
-        } = writer;
         self.log_name_changes(id, change_log);
         self.refresh_ancestors(id, layer, stale_ancestors);
     }
 
-    /// Returns a reference to each new row with its owner's hash slot, in the order of the sources.
+    /// Returns a reference to each new row with its owner's hash slot.
     fn hash_rows(&self, changed: &[ChangedSourceRows]) -> Vec<PackedRowRef> {
         let count = changed.iter().map(|changed| changed.rows.len()).sum();
         let mut row_refs = Vec::with_capacity(count);
@@ -155,21 +181,11 @@ impl TableBuilder {
         row_refs
     }
 
-    /// Registers the hash slots in which each changed source now has owners, and returns the sorted
-    /// slots that they had before. `row_refs` must be in the order of the sources.
-    fn replace_hash_slots(
-        &mut self,
-        changed: &[ChangedSourceRows],
-        mut row_refs: &[PackedRowRef],
-    ) -> Vec<PreviousSlot> {
+    /// Takes the hash slots in which the changed sources had owners out of the registry, and sorts them.
+    fn take_previous_slots(&mut self, sources: &[ChangedSource]) -> Vec<PreviousSlot> {
         let mut previous_slots = Vec::new();
-        for (index, &ChangedSourceRows { source, .. }) in (0..).zip(changed) {
-            let rows = split_leading(&mut row_refs, |row_ref| row_ref.source_index == index);
-            let mut hash_slots: Vec<_> = rows.iter().map(|row_ref| row_ref.hash_slot).collect();
-            hash_slots.sort_unstable();
-            hash_slots.dedup();
-
-            let before = self.sources.replace_hash_slots(source, hash_slots.into());
+        for &ChangedSource { number: source, .. } in sources {
+            let before = self.sources.replace_hash_slots(source, Box::default());
             previous_slots.extend(
                 before
                     .iter()
@@ -178,6 +194,18 @@ impl TableBuilder {
         }
         previous_slots.sort_unstable();
         previous_slots
+    }
+
+    /// Registers the owners that a source now has, or removes it if it has none.
+    fn register_owners(&mut self, source: ChangedSource) {
+        self.sources
+            .recount(source.number, source.names, &mut self.name_counts);
+        if source.hash_slots.is_empty() {
+            self.sources.close(source.number);
+        } else {
+            self.sources
+                .replace_hash_slots(source.number, source.hash_slots.into());
+        }
     }
 
     /// Rewrites each shard in which the changed sources had owners or have new rows. Both lists must
@@ -342,29 +370,25 @@ impl<'a> TableLayerWriter<'a> {
         });
     }
 
-    /// Counts the names of each changed source, without reverse names. `row_refs` must be sorted.
-    fn count_names_by_source(&self, row_refs: &[PackedRowRef]) -> Vec<usize> {
-        let mut counts = vec![0; self.changed.len()];
+    /// Adds the owners of `row_refs`, which must be sorted, to those of their `sources`.
+    fn note_owners(&self, row_refs: &[PackedRowRef], sources: &mut [ChangedSource]) {
         let mut previous = None;
         for row_ref in row_refs {
-            let Some(row) = self.row(row_ref) else {
+            let Some((changed, row)) = self.source_of(row_ref).zip(self.row(row_ref)) else {
                 continue;
             };
-            let current = Some((row_ref.source_index, row.owner));
-            let is_same_name = current == previous;
-            previous = current;
             // The rows are sorted, so those of one name and source are adjacent.
-            if is_same_name || is_reverse(row.owner) {
+            let current = Some((changed.position, row.owner));
+            if std::mem::replace(&mut previous, current) == current {
                 continue;
             }
 
-            if let Ok(index) = usize::try_from(row_ref.source_index)
-                && let Some(count) = counts.get_mut(index)
-            {
-                *count += 1;
+            let source = &mut sources[changed.position];
+            source.names += usize::from(!is_reverse(row.owner));
+            if source.hash_slots.last() != Some(&row_ref.hash_slot) {
+                source.hash_slots.push(row_ref.hash_slot);
             }
         }
-        counts
     }
 
     fn row(&self, row_ref: &PackedRowRef) -> Option<PackedRow<'a>> {
@@ -554,7 +578,7 @@ impl<'a> TableLayerWriter<'a> {
 
         match (before.first(), after.first()) {
             (None, Some(first)) => {
-                self.layer.add_owner(owner, &mut self.stale_ancestors);
+                self.layer.add_owner(owner, self.stale_ancestors);
                 self.change_log.add(OwnerChange {
                     name: owner.clone(),
                     source: first.source,
@@ -562,7 +586,7 @@ impl<'a> TableLayerWriter<'a> {
                 });
             }
             (Some(first), None) => {
-                self.layer.remove_owner(owner, &mut self.stale_ancestors);
+                self.layer.remove_owner(owner, self.stale_ancestors);
                 self.change_log.add(OwnerChange {
                     name: owner.clone(),
                     source: first.source,
