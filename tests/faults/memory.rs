@@ -9,6 +9,7 @@ mod inputs;
 mod lists;
 mod machines;
 mod maxima;
+mod resident;
 mod shortage;
 
 use std::fs::File;

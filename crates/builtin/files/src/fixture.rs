@@ -117,7 +117,7 @@ impl RunningTask {
     }
 
     fn summarize(&self, batch: RecordChangeBatch) -> BatchSummary {
-        let changes = batch.changes.into_iter().map(|change| {
+        let changes = batch.large_changes.into_iter().map(|change| {
             assert_eq!(change.layer, TableLayerId(1));
             let path = &change.source.local().unwrap().name;
             if path.is_empty() {
@@ -125,7 +125,6 @@ impl RunningTask {
             }
             let mut owners: Vec<String> = change
                 .rows
-                .iter()
                 .map(|row| row.owner.to_string())
                 .filter(|owner| !owner.ends_with(".arpa."))
                 .collect();

@@ -1,6 +1,7 @@
 //! Hosts files: the parser, and the task that monitors the files of one `hosts` directive.
 
 pub mod directive;
+mod entries;
 mod lines;
 mod memory;
 mod metrics;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use portolan_file_watch::{FileMonitor, FileTaskError};
 use portolan_source::RowSender;
-use portolan_table::{LoadState, RecordChangeBatch, SourceRecordsUpdate};
+use portolan_table::{LargeSourceUpdate, LoadState, RecordChangeBatch};
 use tokio::sync::{mpsc, watch};
 
 /// The readiness and health signals of a running file task.
@@ -70,7 +70,7 @@ impl FileRecordSink {
     /// Sends `changes`, and advances the state once they are served.
     pub(crate) async fn publish(
         &mut self,
-        changes: Vec<SourceRecordsUpdate>,
+        changes: Vec<LargeSourceUpdate>,
         monitor: &FileMonitor,
     ) -> Result<(), FileTaskError> {
         let reached = if !monitor.has_read_required() {
@@ -81,7 +81,7 @@ impl FileRecordSink {
             LoadState::Reduced
         };
         self.rows
-            .send(changes, reached)
+            .send_large(changes, reached)
             .await
             .map_err(|_| FileTaskError::NoReceiver)
     }

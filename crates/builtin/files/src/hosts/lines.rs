@@ -81,7 +81,7 @@ fn search<'l>(
             return None;
         }
         let parsed = parse_lines(std::iter::once(line), &options);
-        if parsed.rows.iter().any(|row| row.owner == *name) {
+        if parsed.entries.rows().any(|row| row.owner == *name) {
             return Some((index + 1, None));
         }
         let bad_line = parsed.bad_lines.into_iter().next()?;

@@ -4,16 +4,15 @@
 //! quoted. `#` starts a comment anywhere. Invalid lines are skipped and counted, and the first few
 //! are reported, so that one bad line does not affect the others.
 
-use std::collections::HashMap;
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
 use portolan_memory::NotEnoughMemory;
-use portolan_proto::{HostNameError, Name, Rdata};
-use portolan_table::RecordRow;
+use portolan_proto::{HostNameError, Name};
 
 use crate::hosts::HostsFileConfig;
+use crate::hosts::entries::HostEntries;
 use crate::hosts::memory::HostsMemory;
 
 /// The settings of a `hosts` directive that affect parsing.
@@ -26,11 +25,10 @@ pub(crate) struct HostsParseOptions {
     reverse: bool,
 }
 
-/// The rows and diagnostics from parsing a hosts file.
+/// The entries and diagnostics from parsing a hosts file.
 #[derive(Debug, Default)]
 pub(crate) struct ParsedHosts {
-    /// The rows in line order, without duplicates.
-    pub(crate) rows: Vec<RecordRow>,
+    pub(crate) entries: HostEntries,
     /// The number of lines that were skipped, wholly or in part.
     pub(crate) bad_count: usize,
     /// The first [`MAX_REPORTED`] invalid lines.
@@ -77,12 +75,10 @@ pub(crate) enum HostsLineError {
     BadComment,
 }
 
-/// A line-by-line parser that accumulates the rows of a hosts file.
+/// A line-by-line parser that accumulates the entries of a hosts file.
 struct HostsParser<'a> {
     options: &'a HostsParseOptions,
     parsed: ParsedHosts,
-    /// The number of PTR rows per address, up to [`MAX_NAMES_PER_POINTER`].
-    pointers: HashMap<IpAddr, u16>,
 }
 
 /// Parses a file, unless its names would not fit into `memory`.
@@ -93,11 +89,20 @@ pub(crate) fn parse_file(
 ) -> Result<ParsedHosts, NotEnoughMemory> {
     let mut parser = HostsParser::new(options);
     for (index, line) in text.split(|&octet| octet == b'\n').enumerate() {
-        for row in parser.add_line(index + 1, line) {
-            memory.add_row(&row.owner)?;
+        let before = parser.parsed.entries.len();
+        parser.add_line(index + 1, line);
+        let entries = &parser.parsed.entries;
+        for added in before..entries.len() {
+            memory.add_entry(&entries.get(added).name)?;
         }
     }
-    Ok(parser.finish())
+
+    // Only now is it known which entries have rows.
+    let parsed = parser.finish();
+    for row in parsed.entries.rows() {
+        memory.add_row(&row)?;
+    }
+    Ok(parsed)
 }
 
 /// Parses a sequence of lines without their line feeds.
@@ -177,30 +182,23 @@ impl<'a> HostsParser<'a> {
     fn new(options: &'a HostsParseOptions) -> Self {
         Self {
             options,
-            parsed: ParsedHosts::default(),
-            pointers: HashMap::new(),
+            parsed: ParsedHosts {
+                entries: HostEntries::new(options.ttl),
+                ..ParsedHosts::default()
+            },
         }
     }
 
-    /// Parses a line or reports its error, and returns the rows that it has added.
-    fn add_line(&mut self, number: usize, line: &[u8]) -> &[RecordRow] {
-        let before = self.parsed.rows.len();
+    /// Parses a line or reports its error.
+    fn add_line(&mut self, number: usize, line: &[u8]) {
         if let Err(error) = self.parse_line(number, line) {
             self.parsed.report(number, error);
         }
-        self.parsed.rows.get(before..).unwrap_or_default()
     }
 
-    fn finish(self) -> ParsedHosts {
-        let Self {
-            mut parsed,
-            pointers,
-            ..
-        } = self;
-        drop(pointers);
-        drop_repeated(&mut parsed.rows);
-        parsed.rows.shrink_to_fit();
-        parsed
+    fn finish(mut self) -> ParsedHosts {
+        self.parsed.entries.drop_surplus_rows();
+        self.parsed
     }
 
     /// Parses one line without its line feed. After an error, the valid part of the line is still
@@ -236,7 +234,9 @@ impl<'a> HostsParser<'a> {
                     if is_host_loopback(address) {
                         self.parsed.loopback_line.get_or_insert(number);
                     }
-                    self.add_host(address, name);
+                    // A wildcard is not a host, so it gets no PTR row.
+                    let has_pointer = self.options.reverse && !name.is_wildcard();
+                    self.parsed.entries.push(name, address, has_pointer);
                 }
                 Err(error) => outcome = outcome.and_then(|()| fail(HostsLineError::BadName(error))),
             }
@@ -245,29 +245,6 @@ impl<'a> HostsParser<'a> {
             return Err((HostsLineError::NoName, first.as_bytes()));
         }
         outcome
-    }
-
-    /// Adds the address row and the PTR row for one name.
-    fn add_host(&mut self, address: IpAddr, name: Name) {
-        let ttl = self.options.ttl;
-        self.parsed
-            .rows
-            .push(RecordRow::new(name.clone(), address.into(), ttl));
-        // A wildcard is not a host, so it gets no PTR row.
-        if !self.options.reverse || name.is_wildcard() {
-            return;
-        }
-        // The reverse name is added even if it is outside the zones: the server block decides which
-        // queries reach this directive.
-        let count = self.pointers.entry(address).or_insert(0);
-        if usize::from(*count) < MAX_NAMES_PER_POINTER {
-            *count += 1;
-            self.parsed.rows.push(RecordRow::new(
-                Name::reverse(address),
-                Rdata::Ptr(name),
-                ttl,
-            ));
-        }
     }
 }
 
@@ -328,22 +305,6 @@ fn begins_comment(field: &str) -> bool {
 /// use on purpose.
 fn is_host_loopback(address: IpAddr) -> bool {
     address.is_loopback() && address.is_ipv4() && address != IpAddr::V4(Ipv4Addr::LOCALHOST)
-}
-
-/// Removes duplicate rows, keeping the first of each: an RRset is a set (RFC 2181 §5).
-fn drop_repeated(rows: &mut Vec<RecordRow>) {
-    let mut order: Vec<usize> = (0..rows.len()).collect();
-    order.sort_unstable_by(|&a, &b| rows[a].cmp(&rows[b]).then(a.cmp(&b)));
-    let mut repeated = vec![false; rows.len()];
-    for pair in order.windows(2) {
-        if let [earlier, later] = *pair
-            && rows[earlier] == rows[later]
-        {
-            repeated[later] = true;
-        }
-    }
-    let mut repeated = repeated.into_iter();
-    rows.retain(|_| !repeated.next().unwrap_or(false));
 }
 
 /// The maximum number of names on one line.

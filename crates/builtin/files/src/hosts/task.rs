@@ -11,17 +11,21 @@ use portolan_file_watch::{
 use portolan_memory::NotEnoughMemory;
 use portolan_problems::{Problem, ProblemReporter};
 use portolan_runtime::Tasks;
-use portolan_table::{RecordChangeBatch, RecordSource, SourceRecordsUpdate, TableLayerId};
+use portolan_table::{LargeSourceUpdate, RecordChangeBatch, RecordSource, TableLayerId};
 use tokio::sync::mpsc;
 use tracing::{debug, info};
 
 use super::HOSTS_FILE;
+use crate::hosts::entries::HostEntries;
 use crate::hosts::memory::HostsMemory;
 use crate::hosts::metrics::HostsFileGauges;
 use crate::hosts::parse::{HostsParseOptions, ParsedHosts, parse_file, parse_lines};
 use crate::hosts::{HostsFileConfig, HostsMetrics, MAX_FILE_SIZE, MAX_FILES, report};
 use crate::problems::BAD_HOSTS_LINES;
 use crate::sink::{FileRecordSink, FileTaskHandle};
+
+/// The new entries of a file, or of the configuration.
+type ChangedEntries = (RecordSource, HostEntries);
 
 /// A task that keeps the rows of one `hosts` directive in sync with its files.
 #[derive(Debug)]
@@ -120,14 +124,14 @@ impl HostsTask {
     }
 
     /// Converts the result of a scan to table changes, and updates metrics and problems.
-    fn process_scan(&mut self, scan: FileScanResult<ParsedHosts>) -> Vec<SourceRecordsUpdate> {
+    fn process_scan(&mut self, scan: FileScanResult<ParsedHosts>) -> Vec<ChangedEntries> {
         let mut changes = Vec::new();
         for load in scan.loads {
             self.metrics.record_reload(load.seen.stamp.modified);
             let path = load.path;
             if let Some(parsed) = load.parsed {
                 self.report(&path, &parsed, |number| format!("{path}:{number}"));
-                changes.push(self.change(RecordSource::file(&HOSTS_FILE, path), parsed));
+                changes.push((RecordSource::file(&HOSTS_FILE, path), parsed.entries));
             }
         }
         for path in scan.withdrawn {
@@ -136,9 +140,9 @@ impl HostsTask {
             self.sink.set_bad_lines(&path, None);
             self.reporter.clear(BAD_HOSTS_LINES, &path);
             self.reporter.clear(problems::DOUBTFUL_FILE, &path);
-            changes.push(self.change(
+            changes.push((
                 RecordSource::file(&HOSTS_FILE, path),
-                ParsedHosts::default(),
+                HostEntries::default(),
             ));
         }
         changes
@@ -146,10 +150,7 @@ impl HostsTask {
 
     /// Sends `changes` to the record table if there are any. The first batch is always sent, and
     /// includes the hosts entries that are written in the configuration.
-    async fn publish(
-        &mut self,
-        mut changes: Vec<SourceRecordsUpdate>,
-    ) -> Result<(), FileTaskError> {
+    async fn publish(&mut self, mut changes: Vec<ChangedEntries>) -> Result<(), FileTaskError> {
         if self.sink.is_fresh() {
             changes.extend(self.inline());
             info!(
@@ -157,16 +158,24 @@ impl HostsTask {
                 files = self.monitor.loaded_count(),
                 entries = changes
                     .iter()
-                    .map(|change| change.rows.len())
+                    .map(|(_, entries)| entries.count_rows())
                     .sum::<usize>(),
                 "hosts loaded"
             );
         }
-        self.sink.publish(changes, &self.monitor).await
+        let updates = changes
+            .into_iter()
+            .map(|(source, entries)| LargeSourceUpdate {
+                layer: self.layer,
+                source,
+                rows: Box::new(entries.into_rows()),
+            })
+            .collect();
+        self.sink.publish(updates, &self.monitor).await
     }
 
     /// Parses the inline lines of the configuration, or returns `None` if there are none.
-    fn inline(&mut self) -> Option<SourceRecordsUpdate> {
+    fn inline(&mut self) -> Option<ChangedEntries> {
         let config = Arc::clone(&self.config);
         if config.inline.is_empty() {
             return None;
@@ -177,15 +186,7 @@ impl HostsTask {
             let line = config.inline.get(number - 1);
             line.map_or_else(String::new, |line| line.position.to_string())
         });
-        Some(self.change(RecordSource::config(), parsed))
-    }
-
-    fn change(&self, source: RecordSource, parsed: ParsedHosts) -> SourceRecordsUpdate {
-        SourceRecordsUpdate {
-            layer: self.layer,
-            source,
-            rows: parsed.rows,
-        }
+        Some((RecordSource::config(), parsed.entries))
     }
 
     /// Updates the metrics, log and problems for a parsed file. `position` formats a line number
@@ -197,24 +198,25 @@ impl HostsTask {
         position: impl Fn(usize) -> String,
     ) {
         let metrics = &self.metrics;
+        let rows = parsed.entries.count_rows();
         self.gauges
             .entry(Arc::clone(label))
             .or_insert_with(|| metrics.file(label))
-            .set(parsed.rows.len(), parsed.bad_count);
+            .set(rows, parsed.bad_count);
         self.sink.set_bad_lines(label, Some(parsed.bad_count));
         // During the initial load, one summary line covers all files.
         if self.sink.is_fresh() || &**label == INLINE {
             debug!(
                 plugin = PLUGIN,
                 hostsfile = %label,
-                entries = parsed.rows.len(),
+                entries = rows,
                 "hosts file read"
             );
         } else {
             info!(
                 plugin = PLUGIN,
                 hostsfile = %label,
-                entries = parsed.rows.len(),
+                entries = rows,
                 "hosts file read"
             );
         }

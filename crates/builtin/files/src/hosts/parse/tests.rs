@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-use portolan_proto::NameError;
+use portolan_proto::{NameError, Rdata};
 
 use super::*;
 
@@ -58,10 +58,10 @@ fn lines_become_rows() {
 fn the_zone_of_an_ipv6_address_is_removed() {
     let parsed = parse_file(b"fe80::1%eth0 a.example.org", &options());
     assert_eq!(
-        parsed.rows.first().unwrap().rdata,
+        parsed.entries.rows().next().unwrap().rdata,
         Rdata::Aaaa("fe80::1".parse().unwrap())
     );
-    assert_eq!(parsed.rows.len(), 2);
+    assert_eq!(parsed.entries.count_rows(), 2);
 }
 
 #[test]
@@ -96,7 +96,7 @@ fn bad_lines_are_left_out_and_reported() {
     ] {
         let text = [good.as_bytes(), b"\n", bad, b"\n192.0.2.2 b.example.org\n"].concat();
         let parsed = parse_file(&text, &options());
-        assert_eq!(parsed.rows.len(), 4, "{}", bad.escape_ascii());
+        assert_eq!(parsed.entries.count_rows(), 4, "{}", bad.escape_ascii());
         assert_eq!(parsed.bad_count, 1);
         let [InvalidHostsLine { number, error, .. }] = parsed.bad_lines.as_slice() else {
             panic!("{:?}", parsed.bad_lines);
@@ -157,7 +157,7 @@ fn a_loopback_name_is_served_and_reported() {
         &HostsParseOptions::new(&HostsFileConfig::default()),
     );
     assert_eq!(parsed.loopback_line, Some(2));
-    assert_eq!(parsed.rows.len(), 8);
+    assert_eq!(parsed.entries.count_rows(), 8);
     for served_or_meant in ["127.0.0.1 a.example.org", "127.0.1.1 a.example.com"] {
         let parsed = parse_file(served_or_meant.as_bytes(), &options());
         assert_eq!(parsed.loopback_line, None, "{served_or_meant}");
@@ -168,13 +168,13 @@ fn a_loopback_name_is_served_and_reported() {
 fn invalid_utf8_is_allowed_in_a_comment() {
     let parsed = parse_file(b"192.0.2.1 a.example.org # caf\xe9", &options());
     assert_eq!(parsed.bad_count, 0);
-    assert_eq!(parsed.rows.len(), 2);
+    assert_eq!(parsed.entries.count_rows(), 2);
 }
 
 #[test]
 fn the_good_names_of_a_line_survive_a_bad_one() {
     let parsed = parse_file(b"192.0.2.1 a..b x.example.org c..d", &options());
-    assert_eq!(parsed.rows.len(), 2);
+    assert_eq!(parsed.entries.count_rows(), 2);
     assert_eq!(parsed.bad_count, 1);
 }
 
@@ -193,7 +193,7 @@ fn names_beyond_the_bound_are_left_out() {
         .collect();
     let line = format!("192.0.2.1 {}", names.join(" "));
     let parsed = parse_file(line.as_bytes(), &options());
-    assert_eq!(parsed.rows.len(), 2 * MAX_NAMES_PER_LINE);
+    assert_eq!(parsed.entries.count_rows(), 2 * MAX_NAMES_PER_LINE);
     let errors: Vec<&HostsLineError> = parsed.bad_lines.iter().map(|line| &line.error).collect();
     assert_eq!(errors, [&HostsLineError::TooManyNames]);
 }
@@ -205,16 +205,41 @@ fn one_address_points_to_a_bounded_number_of_names() {
         .collect();
     let parsed = parse_file(text.as_bytes(), &options());
     let pointers = parsed
-        .rows
-        .iter()
+        .entries
+        .rows()
         .filter(|row| matches!(row.rdata, Rdata::Ptr(_)))
         .count();
     assert_eq!(pointers, MAX_NAMES_PER_POINTER);
     assert_eq!(
-        parsed.rows.len(),
+        parsed.entries.count_rows(),
         2 * MAX_NAMES_PER_POINTER + 100,
         "the names themselves are all served"
     );
+}
+
+#[test]
+fn the_first_distinct_names_of_an_address_get_its_pointers() {
+    // The names are not in the order of their lines, and each comes twice.
+    let names: Vec<String> = (0..2 * MAX_NAMES_PER_POINTER)
+        .rev()
+        .map(|n| format!("n{n}.example.org."))
+        .collect();
+    let text: String = names
+        .iter()
+        .map(|name| format!("192.0.2.1 {name} {name}\n"))
+        .collect();
+    let parsed = parse_file(text.as_bytes(), &options());
+    let count = parsed.entries.count_rows();
+    let rows: Vec<_> = parsed.entries.into_rows().collect();
+    let targets: Vec<String> = rows
+        .iter()
+        .filter_map(|row| match &row.rdata {
+            Rdata::Ptr(target) => Some(target.to_string()),
+            _ => None,
+        })
+        .collect();
+    assert_eq!(targets, names[..MAX_NAMES_PER_POINTER]);
+    assert_eq!([count, rows.len()], [3 * MAX_NAMES_PER_POINTER; 2]);
 }
 
 #[test]
@@ -224,8 +249,8 @@ fn an_address_points_to_its_names_in_the_order_of_the_lines() {
         &options(),
     );
     let pointers: Vec<String> = parsed
-        .rows
-        .iter()
+        .entries
+        .rows()
         .filter(|row| row.owner.to_string() == "1.2.0.192.in-addr.arpa.")
         .map(|row| format!("{:?}", row.rdata))
         .collect();
@@ -248,9 +273,9 @@ fn a_repeated_row_keeps_its_first_position() {
 fn without_zones_every_name_is_kept() {
     let options = HostsParseOptions::new(&HostsFileConfig::default());
     let parsed = parse_file(b"192.0.2.1 a b.example.com", &options);
-    assert_eq!(parsed.rows.len(), 4);
+    assert_eq!(parsed.entries.count_rows(), 4);
     assert_eq!(
-        parsed.rows.first().unwrap().ttl,
+        parsed.entries.rows().next().unwrap().ttl,
         crate::hosts::directive::DEFAULT_TTL
     );
 }
@@ -295,8 +320,8 @@ fn config() -> HostsFileConfig {
 /// Formats the rows as one line of text.
 fn format_rows(parsed: &ParsedHosts) -> String {
     let rows: Vec<String> = parsed
-        .rows
-        .iter()
+        .entries
+        .rows()
         .map(|row| match &row.rdata {
             Rdata::A(address) => format!("{} A {address}", row.owner),
             Rdata::Aaaa(address) => format!("{} AAAA {address}", row.owner),

@@ -23,9 +23,9 @@ async fn all_files_and_lines_come_in_the_first_batch() {
     )];
     let mut hosts = fixture.start(config);
     let batch = hosts.batch().await.expect("the first batch");
-    assert_eq!(batch.changes.len(), 3);
+    assert_eq!(batch.large_changes.len(), 3);
     assert_eq!(
-        batch.changes.last().map(|change| &change.source),
+        batch.large_changes.last().map(|change| &change.source),
         Some(&RecordSource::config())
     );
     assert!(
