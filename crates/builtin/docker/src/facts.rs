@@ -4,12 +4,13 @@ pub(crate) mod details;
 pub(crate) mod event;
 pub(crate) mod exit;
 pub(crate) mod image;
+mod labels;
 pub(crate) mod network;
 pub(crate) mod ports;
 pub(crate) mod proxy;
 pub(crate) mod variables;
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -17,6 +18,7 @@ use std::sync::Arc;
 use portolan_table::{LocalSource, RecordSource};
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::labels::Labels;
 use crate::facts::details::ContainerDetails;
 use crate::facts::exit::{ProcessExit, RecentRestarts};
 use crate::facts::image::ContainerImage;
@@ -28,9 +30,6 @@ use crate::words::{CONTAINER, SERVICE};
 
 /// The ID of a container or Swarm service.
 pub(crate) type ContainerId = Arc<str>;
-
-/// Labels of a container.
-pub(crate) type Labels = HashMap<String, String>;
 
 /// The kind of Docker object whose labels provide names.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -155,13 +154,6 @@ pub(crate) enum ContainerInspectResult {
 
 /// The number of ID digits that engines accept for the whole, and use as a container's default host name.
 pub(crate) const SHORT_ID_LEN: usize = 12;
-
-/// The number of octets that are kept of a label. It exceeds the limit of each reader, which
-/// therefore still reports a label that is too long.
-const MAX_LABEL_LEN: usize = 65 << 10;
-
-/// The number of octets that are kept of all labels of a container.
-const MAX_LABELS_LEN: usize = 1 << 20;
 
 impl WorkloadKind {
     /// Returns the record source that identifies a container or service of this kind on the cluster
@@ -381,32 +373,6 @@ impl HealthStatus {
     }
 }
 
-/// Truncates overlong labels, and drops the longest ones that exceed the limit for a container.
-pub(crate) fn bounded_labels(mut labels: Labels) -> Arc<Labels> {
-    for value in labels
-        .values_mut()
-        .filter(|value| value.len() > MAX_LABEL_LEN)
-    {
-        value.truncate(value.floor_char_boundary(MAX_LABEL_LEN));
-        value.shrink_to_fit();
-    }
-    let length = |key: &String, value: &String| key.len() + value.len();
-    let full_length: usize = labels.iter().map(|(key, value)| length(key, value)).sum();
-    if full_length > MAX_LABELS_LEN {
-        let mut sorted: Vec<_> = labels.into_iter().collect();
-        sorted.sort_by_cached_key(|(key, value)| (length(key, value), key.clone()));
-        let mut total = 0;
-        labels = sorted
-            .into_iter()
-            .take_while(|(key, value)| {
-                total += length(key, value);
-                total <= MAX_LABELS_LEN
-            })
-            .collect();
-    }
-    Arc::new(labels)
-}
-
 /// Adds an ID to a set, or removes it.
 pub(crate) fn set_membership(set: &mut BTreeSet<ContainerId>, id: &ContainerId, is_member: bool) {
     if is_member {
@@ -429,17 +395,6 @@ pub(crate) fn strip_leading_slash(name: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn the_shortest_labels_are_kept_within_the_limits() {
-        let long = (0..100).map(|number| (format!("long{number}"), "é".repeat(MAX_LABEL_LEN)));
-        let labels = bounded_labels(
-            long.chain([("name".to_owned(), "a.lan".to_owned())])
-                .collect(),
-        );
-        assert_eq!((&*labels["name"], labels.len()), ("a.lan", 16));
-        assert_eq!(labels["long0"].len(), MAX_LABEL_LEN);
-    }
 
     #[test]
     fn health_is_read_from_the_text_of_a_list() {

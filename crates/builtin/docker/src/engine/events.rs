@@ -80,8 +80,8 @@ pub(crate) fn convert(message: EventMessage) -> Option<ContainerEvent> {
 
     let actor = message.actor?;
     let id = actor.id.filter(|id| !id.is_empty())?;
-    let labels = actor.attributes.unwrap_or_default();
-    let health = labels.get(HEALTH_ATTRIBUTE).map(String::as_str);
+    let labels: Labels = actor.attributes.into_iter().flatten().collect();
+    let health = labels.get(HEALTH_ATTRIBUTE);
     let action = match message.typ {
         Some(EventMessageTypeEnum::SERVICE | EventMessageTypeEnum::NODE) => {
             ContainerEventAction::Swarm
@@ -96,7 +96,7 @@ pub(crate) fn convert(message: EventMessage) -> Option<ContainerEvent> {
     Some(ContainerEvent {
         id: Arc::from(id),
         action,
-        name: labels.get("name").map(|name| strip_leading_slash(name)),
+        name: labels.get("name").map(strip_leading_slash),
         labels,
         time: message
             .time_nano
@@ -126,7 +126,7 @@ fn convert_network_event(message: EventMessage) -> Option<ContainerEvent> {
         id: Arc::from(id),
         action,
         name: None,
-        labels: Labels::new(),
+        labels: Labels::default(),
         time: message.time_nano.unwrap_or_default(),
     })
 }

@@ -14,9 +14,7 @@ use crate::facts::network::{ContainerNetworks, network_host};
 use crate::facts::ports::{self, Exposure, PublishedPorts};
 use crate::facts::proxy::ContainerProgram;
 use crate::facts::variables::NginxProxyVariables;
-use crate::facts::{
-    ContainerFacts, HealthStatus, ProcessState, bounded_labels, strip_leading_slash,
-};
+use crate::facts::{ContainerFacts, HealthStatus, Labels, ProcessState, strip_leading_slash};
 use crate::naming::pattern::project;
 
 /// Converts bollard's model of the inspection of the container `id`.
@@ -37,8 +35,10 @@ pub(crate) fn convert(id: &str, container: ContainerInspectResponse) -> Containe
     };
     let state = container.state.unwrap_or_default();
     let config = container.config.unwrap_or_default();
+    let labels: Labels = config.labels.iter().flatten().collect();
     let proxy = ContainerProgram::from_inspection(
         &config,
+        &labels,
         container.mounts.as_deref().unwrap_or_default(),
         host_config.mounts.as_deref().unwrap_or_default(),
     );
@@ -56,7 +56,6 @@ pub(crate) fn convert(id: &str, container: ContainerInspectResponse) -> Containe
         .cloned();
     let variables = NginxProxyVariables::from_environment(config.env.iter().flatten());
     let details = ContainerDetails::new(id, variables, hostname, aliases);
-    let labels = config.labels.unwrap_or_default();
     let ports = ports::from_inspection(settings.ports);
     let networks = ContainerNetworks::new(settings.networks)
         .with_ports(PublishedPorts::new(&ports))
@@ -69,7 +68,7 @@ pub(crate) fn convert(id: &str, container: ContainerInspectResponse) -> Containe
         details: Some(Arc::new(details)),
         networks: network_host.is_none().then_some(networks),
         network_host,
-        labels: Some(bounded_labels(labels)),
+        labels: Some(Arc::new(labels.bounded())),
         process: process_state(&state),
         exit: ProcessExit::from_inspection(&state, restart_policy),
         ports,
@@ -194,7 +193,7 @@ mod tests {
             let observed = parse("c1", &answer);
             assert_eq!(observed.health, expected, "{health}");
             assert_eq!(
-                (&*observed.name, observed.labels.unwrap().len()),
+                (&*observed.name, observed.labels.unwrap().iter().count()),
                 ("web", 1)
             );
         }

@@ -9,9 +9,7 @@ use crate::facts::image::ContainerImage;
 use crate::facts::network::{ContainerNetworks, network_host};
 use crate::facts::ports::{self, PublishedPorts};
 use crate::facts::proxy::ContainerProgram;
-use crate::facts::{
-    ContainerFacts, HealthStatus, ProcessState, bounded_labels, strip_leading_slash,
-};
+use crate::facts::{ContainerFacts, HealthStatus, Labels, ProcessState, strip_leading_slash};
 use crate::naming::pattern::project;
 
 /// Converts bollard's model of a container list. Entries without an ID are skipped.
@@ -23,7 +21,8 @@ pub(crate) fn convert(summaries: Vec<ContainerSummary>) -> Vec<ContainerFacts> {
 }
 
 fn convert_entry(summary: ContainerSummary) -> Option<ContainerFacts> {
-    let proxy = ContainerProgram::from_list(&summary);
+    let labels: Labels = summary.labels.iter().flatten().collect();
+    let proxy = ContainerProgram::from_list(&summary, &labels);
     let id = summary.id.filter(|id| !id.is_empty())?;
     let names = summary.names.unwrap_or_default();
     // A container that others link to has more than one name; its own is
@@ -33,7 +32,6 @@ fn convert_entry(summary: ContainerSummary) -> Option<ContainerFacts> {
     let process = summary
         .state
         .and_then(|it| ProcessState::parse(it.as_ref()));
-    let labels = summary.labels.unwrap_or_default();
     let mode = summary.host_config.and_then(|config| config.network_mode);
     let network_host = network_host(mode.as_deref()).map(str::to_owned);
     let ports = ports::from_list(summary.ports.as_deref().unwrap_or_default());
@@ -61,7 +59,7 @@ fn convert_entry(summary: ContainerSummary) -> Option<ContainerFacts> {
         bindings: (!ports.is_empty()).then(|| ports::tcp_bindings(&ports)),
         ports,
         proxy,
-        labels: Some(bounded_labels(labels)),
+        labels: Some(Arc::new(labels.bounded())),
         process: process.unwrap_or(ProcessState::Stopped),
         exit: ProcessExit::from_status_text(status),
         health: HealthStatus::from_status_text(status),
@@ -95,7 +93,7 @@ mod tests {
             (
                 it.id.to_string(),
                 it.name.to_string(),
-                it.labels.unwrap().len(),
+                it.labels.unwrap().iter().count(),
                 it.process,
                 it.health,
             )

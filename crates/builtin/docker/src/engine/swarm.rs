@@ -15,9 +15,7 @@ use serde::de::Error as _;
 
 use crate::facts::image::ContainerImage;
 use crate::facts::network::ContainerNetworks;
-use crate::facts::{
-    ContainerFacts, ContainerId, HealthStatus, ProcessState, ServiceFacts, bounded_labels,
-};
+use crate::facts::{ContainerFacts, ContainerId, HealthStatus, Labels, ProcessState, ServiceFacts};
 use crate::naming::pattern::project;
 
 /// The services of a swarm, while its lists are read in batches.
@@ -132,13 +130,14 @@ fn convert(id: String, service: Service) -> ContainerFacts {
         .and_then(|endpoint| endpoint.ports)
         .unwrap_or_default();
     let spec = service.spec.unwrap_or_default();
+    let labels: Labels = spec.labels.iter().flatten().collect();
     let is_bound_to_nodes = ports
         .iter()
         .any(|port| port.publish_mode == Some(EndpointPortConfigPublishModeEnum::HOST));
     ContainerFacts {
         id: id.into(),
         name: spec.name.unwrap_or_default().into(),
-        labels: Some(bounded_labels(spec.labels.unwrap_or_default())),
+        labels: Some(Arc::new(labels.bounded())),
         // Only the containers of its tasks inherit labels.
         image_id: ContainerImage::None,
         process: ProcessState::Stopped,

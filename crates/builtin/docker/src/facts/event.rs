@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{ContainerFacts, HealthStatus, Labels, bounded_labels};
+use super::{ContainerFacts, HealthStatus, Labels};
 
 /// An engine event about a container.
 #[derive(Clone, Debug)]
@@ -68,17 +68,20 @@ const EVENT_ATTRIBUTES: [&str; 9] = [
 
 impl ContainerEvent {
     /// Adds what the event tells about its container to `facts`, where nothing better is known.
-    pub(crate) fn fill_missing_facts(mut self, facts: &mut ContainerFacts) {
+    pub(crate) fn fill_missing_facts(self, facts: &mut ContainerFacts) {
         if let Some(name) = self.name.filter(|name| !name.is_empty())
             && (facts.name.is_empty() || self.action == ContainerEventAction::Rename)
         {
             facts.name = name.into();
         }
         if facts.labels.is_none() {
-            facts.image = self.labels.remove("image").unwrap_or_default();
-            self.labels
-                .retain(|key, _| !EVENT_ATTRIBUTES.contains(&key.as_str()));
-            facts.labels = (!self.labels.is_empty()).then(|| bounded_labels(self.labels));
+            facts.image = self.labels.get("image").unwrap_or_default().to_owned();
+            let labels: Labels = self
+                .labels
+                .iter()
+                .filter(|(key, _)| !EVENT_ATTRIBUTES.contains(key))
+                .collect();
+            facts.labels = (!labels.is_empty()).then(|| Arc::new(labels.bounded()));
         }
     }
 }

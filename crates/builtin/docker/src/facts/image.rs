@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::{ContainerNamingInputs, Labels, MAX_LABEL_LEN};
+use super::labels::MAX_LABEL_LEN;
+use super::{ContainerNamingInputs, Labels};
 
 /// The ID of an image, without the prefix `sha256:`.
 pub(crate) type ImageId = Arc<str>;
@@ -149,7 +150,6 @@ fn sorted(hashes: impl Iterator<Item = u64>) -> Box<[u64]> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::facts::bounded_labels;
 
     #[test]
     fn labels_beyond_the_limits_of_a_container_are_still_recognized() {
@@ -157,16 +157,16 @@ mod tests {
             .map(|number| (format!("long{number}"), "€".repeat(MAX_LABEL_LEN)))
             .collect();
         let image = ImageDefaults::new(&labels, &[]);
-        let last = labels.into_iter().filter(|(key, _)| key == "long19");
-        let kept = bounded_labels(last.collect());
-        assert!(image.has_label("long19", &kept["long19"]));
+        let last: Labels = labels.get_key_value("long19").into_iter().collect();
+        let kept = last.bounded();
+        assert!(image.has_label("long19", kept.get("long19").unwrap()));
         assert!(!image.has_label("long19", "€"));
     }
 
     #[test]
     fn each_entry_of_the_environment_is_recognized() {
         let entries = ["A=1", "A=2=3", " B=4", "C"].map(str::to_owned);
-        let image = ImageDefaults::new(&Labels::new(), &entries);
+        let image = ImageDefaults::new(&Labels::default(), &entries);
         for (name, value) in [("A", "1"), ("A", "2=3"), ("B", "4"), ("C", "")] {
             assert!(image.has_variable(name, value), "{name}={value}");
         }

@@ -54,11 +54,10 @@ const MAX_MOUNT_BYTES: usize = 24 << 10;
 
 impl ContainerProgram {
     /// Reads an entry of the container list. Returns `None` if it has nothing of interest.
-    pub(crate) fn from_list(summary: &ContainerSummary) -> Option<Arc<Self>> {
-        let no_labels = Labels::new();
+    pub(crate) fn from_list(summary: &ContainerSummary, labels: &Labels) -> Option<Arc<Self>> {
         let role = recognize(&ContainerSigns {
             image: summary.image.as_deref().unwrap_or_default(),
-            labels: summary.labels.as_ref().unwrap_or(&no_labels),
+            labels,
             command: CommandLine::from_text(summary.command.as_deref().unwrap_or_default()),
             variables: &[],
             working_directory: None,
@@ -77,14 +76,14 @@ impl ContainerProgram {
     /// Reads the parts of an inspection. `requested` are the mounts in its `HostConfig`.
     pub(crate) fn from_inspection(
         config: &ContainerConfig,
+        labels: &Labels,
         mounts: &[MountPoint],
         requested: &[Mount],
     ) -> Arc<Self> {
         let arguments = config.entrypoint.iter().chain(&config.cmd).flatten();
-        let no_labels = Labels::new();
         let role = recognize(&ContainerSigns {
             image: config.image.as_deref().unwrap_or_default(),
-            labels: config.labels.as_ref().unwrap_or(&no_labels),
+            labels,
             command: CommandLine::new(arguments.map(String::as_str)),
             variables: config.env.as_deref().unwrap_or_default(),
             working_directory: Some(config.working_dir.as_deref().unwrap_or_default()),

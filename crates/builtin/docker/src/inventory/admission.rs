@@ -48,7 +48,7 @@ const CONTAINER_BYTES: usize = 3_000;
 const SERVICE_BYTES: usize = 1_000;
 
 /// The memory of a label without its text.
-const LABEL_BYTES: usize = 128;
+const LABEL_BYTES: usize = 32;
 
 /// The most memory that a name takes, with its rows in the record table.
 const NAME_BYTES: usize = 650;
@@ -240,7 +240,7 @@ impl Verdict {
 fn estimate(labels: Option<&Labels>, name_count: usize) -> usize {
     let of_labels: usize = labels
         .into_iter()
-        .flatten()
+        .flat_map(Labels::iter)
         // A list has the text once more.
         .map(|(key, value)| LABEL_BYTES + 2 * (key.len() + value.len()))
         .sum();

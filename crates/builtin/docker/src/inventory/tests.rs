@@ -32,9 +32,7 @@ mod stopped;
 fn a_one_off_container_yields_to_the_service_whose_labels_it_has() {
     let mut world = InventoryFixture::new(|_| {});
     let mut start = started("c1", "a.example");
-    start
-        .labels
-        .insert("com.docker.compose.oneoff".to_owned(), "True".to_owned());
+    start.labels.insert("com.docker.compose.oneoff", "True");
     world.event(start);
     assert_eq!(world.served(), ["c1 a.example. (standby)"]);
 }
@@ -75,8 +73,7 @@ fn names_follow_the_addresses_of_the_host_unless_they_have_a_target() {
         InventoryFixture::new(|config| config.host_ips = tokio::sync::watch::channel(Vec::new()).1);
     world.run(observed("c1", "web.example"));
     let mut own = started("c2", "own.example");
-    own.labels
-        .insert(crate::TARGET_LABEL.to_owned(), "192.0.2.9".to_owned());
+    own.labels.insert(crate::TARGET_LABEL, "192.0.2.9");
     world.event(own);
     let host_ips = vec!["192.0.2.2".parse().unwrap(), "2001:db8::2".parse().unwrap()];
     let actions = world.inventory.handle_host_ips(host_ips, world.now);
@@ -856,7 +853,7 @@ fn event(id: &str, action: ContainerEventAction) -> ContainerEvent {
         id: Arc::from(id),
         action,
         name: Some(format!("name-{id}")),
-        labels: Labels::new(),
+        labels: Labels::default(),
         time: 0,
     }
 }
@@ -889,9 +886,9 @@ fn restarting(id: &str, names: &str) -> ContainerFacts {
 
 fn labels(names: &str) -> Labels {
     if names.is_empty() {
-        return Labels::new();
+        return Labels::default();
     }
-    Labels::from([("coredns.host.name".to_owned(), names.to_owned())])
+    Labels::from_iter([("coredns.host.name".to_owned(), names.to_owned())])
 }
 
 #[test]
@@ -925,7 +922,7 @@ fn misspelled_target_is_a_fault_while_its_container_runs() {
     let mut world = InventoryFixture::new(|_| {});
     let mut start = started("c1", "web.example");
     let target = "containers".to_owned();
-    start.labels.insert(crate::TARGET_LABEL.to_owned(), target);
+    start.labels.insert(crate::TARGET_LABEL, target);
     world.event(start.clone());
     let faults = world.inventory.faults();
     assert!(matches!(

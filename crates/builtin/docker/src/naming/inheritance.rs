@@ -40,8 +40,8 @@ pub(crate) fn depends_on_image(inputs: ContainerNamingInputs<'_>, config: &Docke
     let options = config.label_options();
     inputs
         .labels
-        .keys()
-        .any(|key| !is_compose_identity(key) && labels::is_read(key, inputs, options))
+        .iter()
+        .any(|(key, _)| !is_compose_identity(key) && labels::is_read(key, inputs, options))
 }
 
 impl OwnLabels {
@@ -71,18 +71,13 @@ impl OwnLabels {
         let mut ignored: Vec<_> = inherited
             .into_iter()
             .filter(|(key, _)| labels::is_read(key, inputs, options))
-            .map(|(key, _)| key.clone())
+            .map(|(key, _)| key.to_owned())
             .collect();
-        ignored.sort_unstable();
         if options.nginx_proxy {
             ignored.extend(variables.into_iter().map(str::to_owned));
         }
-        let labels = own
-            .into_iter()
-            .map(|(key, value)| (key.clone(), value.clone()))
-            .collect();
         Some(Self {
-            labels,
+            labels: own.into_iter().collect(),
             details,
             ignored,
         })

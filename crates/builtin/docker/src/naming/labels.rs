@@ -429,7 +429,7 @@ fn allows_implicit_names(
     if let Some(text) = labels.get(NAMES_LABEL) {
         problems.add(NAMES_LABEL, text, "the only valid value is off");
     }
-    let label = |key: &str| labels.get(key).map(String::as_str);
+    let label = |key: &str| labels.get(key);
     only.is_empty() || only.iter().any(|selector| selector.matches(label))
 }
 

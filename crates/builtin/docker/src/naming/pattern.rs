@@ -203,7 +203,7 @@ fn placeholder_value<'a>(
     node: &'a str,
 ) -> NamePlaceholderValue<'a> {
     let labels = facts.labels;
-    let get = |key: &str| labels.get(key).map(String::as_str);
+    let get = |key: &str| labels.get(key);
     let details = facts.details;
     let text = match placeholder {
         NamePatternPlaceholder::Service => service(labels),
@@ -282,10 +282,7 @@ fn label(value: &str) -> Cow<'static, str> {
 
 /// Returns the container's Compose project or Swarm stack.
 pub(crate) fn project(labels: &Labels) -> Option<&str> {
-    labels
-        .get(PROJECT)
-        .or_else(|| labels.get(STACK))
-        .map(String::as_str)
+    labels.get(PROJECT).or_else(|| labels.get(STACK))
 }
 
 /// Returns the container's Compose or Swarm service, without the stack prefix.
@@ -293,9 +290,9 @@ fn service(labels: &Labels) -> Option<&str> {
     if let Some(service) = labels.get(SERVICE) {
         return Some(service);
     }
-    let name = labels.get(SWARM_SERVICE)?.as_str();
+    let name = labels.get(SWARM_SERVICE)?;
     let stack = labels.get(STACK);
-    let own = stack.and_then(|stack| name.strip_prefix(stack.as_str())?.strip_prefix('_'));
+    let own = stack.and_then(|stack| name.strip_prefix(stack)?.strip_prefix('_'));
     Some(own.unwrap_or(name))
 }
 
@@ -382,7 +379,7 @@ mod tests {
 
     #[test]
     fn without_a_value_there_is_no_name() {
-        let none = Labels::new();
+        let none = Labels::default();
         let nothing: [&str; 0] = [];
         for missing in [Service, Project, Number, Label("x".to_owned())] {
             let parts = vec![Value(missing), dot(), Value(Container)];
@@ -406,7 +403,7 @@ mod tests {
 
     #[test]
     fn a_label_may_hold_several_names() {
-        let labels = Labels::from([("hosts".to_owned(), "a.b, c".to_owned())]);
+        let labels = Labels::from_iter([("hosts".to_owned(), "a.b, c".to_owned())]);
         let parts = || vec![Value(Label("hosts".to_owned())), Text(".lan".to_owned())];
         assert_eq!(names(parts(), &labels, "x"), ["a.b.lan", "c.lan"]);
         let first = expand(&NamePattern(parts()), &facts(&labels, "x"), "n", 1);
@@ -415,7 +412,7 @@ mod tests {
 
     #[test]
     fn hostname_and_aliases_keep_their_dots() {
-        let labels = Labels::new();
+        let labels = Labels::default();
         let details = Arc::new(ContainerDetails {
             hostname: Some("mail.example.org".to_owned()),
             aliases: ["a".to_owned(), "b".to_owned()].to_vec(),
@@ -448,12 +445,15 @@ mod tests {
             assert_eq!(names(vec![Value(Container)], &labels, name), [expected]);
         }
         let own = "0123456789ab_x";
-        assert_eq!(names(vec![Value(Container)], &Labels::new(), own), [own]);
+        assert_eq!(
+            names(vec![Value(Container)], &Labels::default(), own),
+            [own]
+        );
     }
 
     #[test]
     fn tasks_of_swarm_have_the_names_of_their_stack() {
-        let labels = Labels::from(
+        let labels = Labels::from_iter(
             [
                 (SWARM_SERVICE, "web_api"),
                 (STACK, "web"),
@@ -485,7 +485,7 @@ mod tests {
             (HOOK, "post_start", true),
             (SERVICE, "db", false),
         ] {
-            let labels = Labels::from([(key.to_owned(), value.to_owned())]);
+            let labels = Labels::from_iter([(key.to_owned(), value.to_owned())]);
             assert_eq!(is_one_off(&labels), expected, "{key}={value}");
         }
     }
@@ -501,7 +501,7 @@ mod tests {
 
     fn compose(project: &str, service: &str) -> Labels {
         let labels = [(PROJECT, project), (SERVICE, service), (NUMBER, "1")];
-        Labels::from(labels.map(|(key, value)| (key.to_owned(), value.to_owned())))
+        Labels::from_iter(labels.map(|(key, value)| (key.to_owned(), value.to_owned())))
     }
 
     fn facts<'a>(labels: &'a Labels, name: &'a str) -> ContainerNamingInputs<'a> {

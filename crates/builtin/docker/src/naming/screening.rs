@@ -203,7 +203,7 @@ mod tests {
     }
 
     fn request(labels: &[(&str, &str)], config: &DockerConfig) -> ParsedContainerLabels {
-        let labels = labels.iter().map(|&(key, text)| (key.into(), text.into()));
+        let labels = labels.iter().copied();
         let inputs = ContainerNamingInputs {
             labels: &labels.collect(),
             name: "web",

@@ -119,7 +119,7 @@ impl EngineSnapshot {
                 .map(|miss| miss.reason);
         }
         let label_has_name = |key: &&String| {
-            let text = inputs.labels.get(*key).map_or("", String::as_str);
+            let text = inputs.labels.get(key).unwrap_or_default();
             words(text).any(|word| Name::from_host(word).is_ok_and(|own| answers_name(&own)))
         };
         Some(match verdict.reason {

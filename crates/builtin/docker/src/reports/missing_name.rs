@@ -131,7 +131,7 @@ impl<'a> LabelReport<'a> {
             .settings
             .labels
             .iter()
-            .find(|key| self.inputs.labels.contains_key(*key));
+            .find(|key| self.inputs.labels.contains_key(key));
         match (name_label, first_miss) {
             (Some(key), _) => {
                 let has_no_written_name = self.verdict.records.as_ref()?.written().next().is_none();

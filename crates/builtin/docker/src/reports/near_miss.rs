@@ -70,7 +70,7 @@ pub(super) fn near_misses(
     let written_names = name_keys
         .iter()
         .filter_map(|key| inputs.labels.get(key))
-        .flat_map(|text| words(text));
+        .flat_map(words);
     for word in written_names.filter(|word| Name::from_host(word).is_err()) {
         if let Some(name) = host_of(word) {
             add(name, &ContainerMatchReason::BadName(escape_for_log(word)));
@@ -82,14 +82,12 @@ pub(super) fn near_misses(
     }
 
     // The name may be in a label that is not read.
-    let mut other_labels: Vec<_> = inputs
+    let other_labels = inputs
         .labels
         .iter()
         .filter(|(_, text)| text.len() <= MAX_SEARCHED_LEN)
-        .filter(|(key, _)| !name_keys.contains(key) && !key.starts_with("portolan."))
-        .filter(|(key, _)| is_searched(key))
-        .collect();
-    other_labels.sort_unstable();
+        .filter(|(key, _)| !name_keys.iter().any(|name_key| name_key == key))
+        .filter(|(key, _)| !key.starts_with("portolan.") && is_searched(key));
     for (key, text) in other_labels {
         let names = words(text).filter_map(|word| Name::from_host(word).ok());
         for (name, intended_key) in names.filter_map(|name| Some((name, closest(key, name_keys)?)))

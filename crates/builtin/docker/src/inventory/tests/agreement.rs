@@ -105,7 +105,7 @@ impl Simulation {
                 let labels = if has_labels {
                     labels(&format!("c{number}.example"))
                 } else {
-                    Labels::new()
+                    Labels::default()
                 };
                 world.event(ContainerEvent {
                     labels,

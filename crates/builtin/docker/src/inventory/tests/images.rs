@@ -124,7 +124,7 @@ fn names_stay_while_a_variable_waits_for_the_image() {
     };
     let inspected = world.inspected(&requested.inspect[0], ContainerInspectResult::Found(found));
     assert!(inspected.changes.is_empty());
-    let defaults = ImageDefaults::new(&Labels::new(), &[environment[0].to_owned()]);
+    let defaults = ImageDefaults::new(&Labels::default(), &[environment[0].to_owned()]);
     let answered = world.answer_image(ImageInspectResult::Found(defaults));
     let rows = answered.changes.iter().flat_map(|change| &change.rows);
     let names: Vec<_> = rows.map(|row| row.owner.to_string()).collect();
@@ -334,7 +334,7 @@ fn an_inherited_variable_stays_ignored_after_a_recreation() {
         ..container(id, image_id, &[])
     };
     world.list_facts(vec![with_variable("c1", "i1")]);
-    let defaults = ImageDefaults::new(&Labels::new(), &environment);
+    let defaults = ImageDefaults::new(&Labels::default(), &environment);
     world.answer_image(ImageInspectResult::Found(defaults));
     world.rename_to("c1", "app-old");
     world.list_facts(vec![with_variable("c2", "i2")]);

@@ -135,8 +135,9 @@ impl InventoryFixture {
     /// Starts a container, and answers any requested inspection with `address`.
     fn start_with_address(&mut self, id: &str, names: &str, target: Option<&str>, address: &str) {
         let mut start = started(id, names);
-        let target = target.map(|it| (crate::TARGET_LABEL.to_owned(), it.to_owned()));
-        start.labels.extend(target);
+        if let Some(target) = target {
+            start.labels.insert(crate::TARGET_LABEL, target);
+        }
         let networks = json!({"Networks": {"lan": {"IPAddress": address}}});
         let found = ContainerFacts {
             labels: Some(Arc::new(start.labels.clone())),
@@ -168,9 +169,9 @@ impl InventoryFixture {
 fn in_networks(id: &str, target: Option<&str>, networks: &[&str]) -> serde_json::Value {
     let mut labels = labels("web.example");
     let project = "com.docker.compose.project".to_owned();
-    labels.insert(project, "shop".to_owned());
+    labels.insert(project, "shop");
     if let Some(target) = target {
-        labels.insert(crate::TARGET_LABEL.to_owned(), target.to_owned());
+        labels.insert(crate::TARGET_LABEL, target);
     }
     let networks: serde_json::Map<String, serde_json::Value> = networks
         .iter()

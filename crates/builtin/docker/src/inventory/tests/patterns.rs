@@ -64,7 +64,7 @@ fn a_stopped_container_that_makes_room_for_its_replacement_is_held_with_its_last
     table.event("cam-old", ContainerEventAction::Rename);
     let created = ContainerEvent {
         name: Some("cam".to_owned()),
-        labels: Labels::from([("version".to_owned(), "2".to_owned())]),
+        labels: Labels::from_iter([("version".to_owned(), "2".to_owned())]),
         ..event("c2", ContainerEventAction::Create)
     };
     table.inventory.handle_event(created, table.now);
@@ -102,7 +102,7 @@ fn a_container_without_labels_is_inspected_for_its_name() {
     let mut table = PatternFixture::new(NamePatternPlaceholder::Container);
     let start = ContainerEvent {
         name: Some("plain".to_owned()),
-        labels: Labels::from([("image".to_owned(), "busybox".to_owned())]),
+        labels: Labels::from_iter([("image".to_owned(), "busybox".to_owned())]),
         ..event("c1", ContainerEventAction::Start)
     };
     let actions = table.inventory.handle_event(start, table.now);
@@ -168,7 +168,7 @@ fn name_clash_between_projects_is_reported_once() {
         ]
         .map(|(key, value)| (key.to_owned(), value.to_owned()));
         ContainerEvent {
-            labels: labels.into(),
+            labels: labels.into_iter().collect(),
             ..event(id, ContainerEventAction::Start)
         }
     };
@@ -247,7 +247,7 @@ impl PatternFixture {
     fn event(&mut self, name: &str, action: ContainerEventAction) -> Vec<ContainerInspectRequest> {
         let mut labels = labels("app.example");
         for key in ["service", "project"] {
-            labels.insert(format!("com.docker.compose.{key}"), "db".to_owned());
+            labels.insert(format!("com.docker.compose.{key}"), "db");
         }
         let event = ContainerEvent {
             name: Some(name.to_owned()),

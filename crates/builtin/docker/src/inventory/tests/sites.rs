@@ -569,7 +569,7 @@ impl Home {
             .iter()
             .enumerate()
             .map(|(number, labels)| {
-                let labels = labels.iter().map(|&(key, text)| (key.into(), text.into()));
+                let labels = labels.iter().copied();
                 ContainerFacts {
                     labels: Some(Arc::new(labels.collect())),
                     ..observed(&format!("c{number}"), "")

@@ -48,7 +48,7 @@ fn jobs_that_keep_exiting_stay_within_the_limit() {
 #[test]
 fn finished_jobs_do_not_displace_a_stopped_service() {
     let mut world = InventoryFixture::new(|_| {});
-    let one_off = Labels::from([("com.docker.compose.oneoff".to_owned(), "True".to_owned())]);
+    let one_off = Labels::from_iter([("com.docker.compose.oneoff".to_owned(), "True".to_owned())]);
     let mut list = pile(2 * MAX_DESCRIBED);
     for job in &mut list[1..] {
         job.labels = Some(Arc::new(one_off.clone()));
@@ -145,8 +145,7 @@ fn a_slow_list_does_not_revive_a_job_that_exceeds_the_limit() {
     let mut world = InventoryFixture::new(|config| config.settings.linger = Duration::ZERO);
     world.list_stopped(pile(MAX_DESCRIBED));
     let mut job = started("job", "job.example");
-    job.labels
-        .insert("com.docker.compose.oneoff".to_owned(), "True".to_owned());
+    job.labels.insert("com.docker.compose.oneoff", "True");
     world.event(job);
     world
         .inventory

@@ -42,17 +42,13 @@ pub(super) fn hosts<'a>(
     facts: ContainerNamingInputs<'a>,
     prefix: &str,
 ) -> Vec<CaddyLabelHosts<'a>> {
-    let mut labels: Vec<_> = facts
-        .labels
-        .iter()
-        .filter_map(|(key, text)| Some((key.as_str(), text.as_str(), kind(key, prefix)?)))
-        .collect();
-    labels.sort_unstable_by_key(|(key, ..)| *key);
     // A short template can insert a long label, so all templates share one limit.
     let mut budget = MAX_LABEL_TEXT;
-    labels
-        .into_iter()
-        .filter_map(|(key, text, kind)| {
+    facts
+        .labels
+        .iter()
+        .filter_map(|(key, text)| {
+            let kind = kind(key, prefix)?;
             let text = match kind {
                 CaddyLabelKind::Site | CaddyLabelKind::Hosts => text,
                 CaddyLabelKind::Matcher => text.trim_start().strip_prefix("host")?,
@@ -169,7 +165,7 @@ fn fill_in<'a>(
             _ if is_name_template(action) => Some(facts.name),
             ["index", ".Labels", key] => {
                 let key = key.trim_matches(['"', '`']);
-                facts.labels.get(key).map(String::as_str)
+                facts.labels.get(key)
             }
             _ => None,
         };

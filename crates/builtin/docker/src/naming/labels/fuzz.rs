@@ -66,7 +66,6 @@ fn read_lines(lines: &[String]) -> ParsedContainerLabels {
     let labels: Labels = lines
         .iter()
         .filter_map(|line| line.split_once('='))
-        .map(|(key, text)| (key.into(), text.into()))
         .collect();
     let variables = crate::facts::variables::NginxProxyVariables::from_environment(lines);
     let details = Arc::new(ContainerDetails::new("id", variables, String::new(), []));

@@ -239,7 +239,7 @@ fn parse_hostname_key(key: &str) -> Option<(Option<u64>, &str)> {
 /// Parses a record type label. Returns `Some(None)` if no type is set, and `None` if the type is
 /// not supported.
 fn read_type(
-    label: Option<(&String, &String)>,
+    label: Option<(&str, &str)>,
     problems: &mut IgnoredLabelValues,
 ) -> Option<Option<Rtype>> {
     let Some((key, text)) = label.filter(|(_, text)| !unquoted(text).is_empty()) else {

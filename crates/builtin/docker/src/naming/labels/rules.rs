@@ -13,13 +13,7 @@ pub(crate) fn rules(labels: &Labels) -> Vec<(&str, &str)> {
     if is_off(labels) {
         return Vec::new();
     }
-    let mut rules: Vec<(&str, &str)> = labels
-        .iter()
-        .filter(|(key, _)| is_rule(key))
-        .map(|(key, rule)| (key.as_str(), rule.as_str()))
-        .collect();
-    rules.sort_unstable();
-    rules
+    labels.iter().filter(|(key, _)| is_rule(key)).collect()
 }
 
 /// Returns the lowercase keys of the rules whose router has the service `noop@internal`.
@@ -101,7 +95,7 @@ mod tests {
             ("traefik.enable", "no", true),
             ("traefik.enabled", "false", true),
         ] {
-            let labels = Labels::from([
+            let labels = Labels::from_iter([
                 (
                     "traefik.http.routers.app.rule".to_owned(),
                     "Host(`a.example`)".to_owned(),

@@ -387,7 +387,7 @@ fn variables_of_nginx_proxy_name_a_container() {
             ..ContainerDetails::default()
         });
         let facts = ContainerNamingInputs {
-            labels: &Labels::new(),
+            labels: &Labels::default(),
             name: "app",
             image: "",
             details: Some(&details),
@@ -453,7 +453,7 @@ fn derive_names(name: &str, image: &str, label: &str, max_names: usize) -> Strin
         ])],
         node: "nas".into(),
     };
-    let labels = Labels::from([(label.to_owned(), String::new())]);
+    let labels = Labels::from_iter([(label.to_owned(), String::new())]);
     let facts = ContainerNamingInputs {
         labels: &labels,
         name,
@@ -494,9 +494,7 @@ fn derived(zones: &[&str]) -> NamePatternConfig {
 }
 
 fn labels<const N: usize>(pairs: [(&str, &str); N]) -> Labels {
-    pairs
-        .map(|(key, value)| (key.to_owned(), value.to_owned()))
-        .into()
+    pairs.into_iter().collect()
 }
 
 fn keys() -> [String; 1] {

@@ -30,12 +30,10 @@ const MAX_KEY_PARTS: usize = 32;
 impl<'a> Block<'a> {
     /// Returns the block that contains the sites and snippets of all labels that begin with `prefix`.
     pub(super) fn root(facts: ContainerNamingInputs<'a>, prefix: &str) -> Self {
-        // The order decides which templates fit into the budget.
-        let labels: BTreeMap<_, _> = facts
+        let labels = facts
             .labels
             .iter()
-            .filter_map(|(key, text)| Some((key.strip_prefix(prefix)?, text)))
-            .collect();
+            .filter_map(|(key, text)| Some((key.strip_prefix(prefix)?, text)));
         let mut budget = MAX_LABEL_TEXT;
         let mut root = Self::default();
         for (path, text) in labels {
