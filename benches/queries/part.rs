@@ -52,6 +52,8 @@ pub(crate) enum QueryPart {
     Household,
     /// Forwarded names in a full household.
     HouseholdMiss,
+    /// Forwarded names, with an upstream from the settings.
+    Settings,
     /// Cached names over TLS.
     Tls,
     /// Cached names over HTTPS.
@@ -74,6 +76,8 @@ pub(crate) enum QueryPart {
     Dns64,
     /// Addresses that are made from a match of a regular expression.
     Template,
+    /// One address for the names that match a regular expression.
+    FixedTemplate,
     /// Full TLS handshakes with a P-256 key.
     Handshake,
     /// Latency at half of a server's capacity.
@@ -90,7 +94,7 @@ pub(crate) enum Concurrency {
 }
 
 impl QueryPart {
-    pub(crate) const ALL: [Self; 39] = [
+    pub(crate) const ALL: [Self; 41] = [
         Self::Many,
         Self::Few,
         Self::Edns,
@@ -116,6 +120,7 @@ impl QueryPart {
         Self::Clients,
         Self::Household,
         Self::HouseholdMiss,
+        Self::Settings,
         Self::Tls,
         Self::Https,
         Self::HomeMiss,
@@ -127,6 +132,7 @@ impl QueryPart {
         Self::LoadBalance,
         Self::Dns64,
         Self::Template,
+        Self::FixedTemplate,
         Self::Handshake,
         Self::Latency,
         Self::Churn,
@@ -160,6 +166,7 @@ impl QueryPart {
             Self::Clients => "clients",
             Self::Household => "household",
             Self::HouseholdMiss => "household-miss",
+            Self::Settings => "settings",
             Self::Tls => "tls",
             Self::Https => "https",
             Self::HomeMiss => "home-miss",
@@ -171,6 +178,7 @@ impl QueryPart {
             Self::LoadBalance => "loadbalance",
             Self::Dns64 => "dns64",
             Self::Template => "template",
+            Self::FixedTemplate => "template-fixed",
             Self::Handshake => "handshake",
             Self::Latency => "latency",
             Self::Churn => "churn",
@@ -217,6 +225,7 @@ impl QueryPart {
             Self::Clients => "cache hits, with a rule that depends on the name of the client",
             Self::Household => "cache hits in a full household, with 500,000 listed names",
             Self::HouseholdMiss => "forwarded names in a full household, no cache",
+            Self::Settings => "forwarded names, with the upstream in the Corefile or the settings",
             Self::Tls => "names in the cache over TLS, 10 connections",
             Self::Https => "names in the cache over HTTPS, 10 connections",
             Self::HomeMiss => "the home set-up, names forwarded over TLS, one at a time",
@@ -228,6 +237,7 @@ impl QueryPart {
             Self::LoadBalance => "four addresses of a zone in rotation",
             Self::Dns64 => "addresses that dns64 makes from cached ones",
             Self::Template => "addresses that a template makes from the name",
+            Self::FixedTemplate => "one address that a template gives to matching names",
             Self::Handshake => "full TLS handshakes with P-256, in place of queries",
             Self::Latency => "local names, an open loop that takes half of the server's core",
             Self::Churn => {
@@ -249,7 +259,7 @@ impl QueryPart {
             | Self::LoadBalance => servers::KNOT,
             Self::HomeMiss | Self::HomeMix => "dnsdist, home",
             Self::Dns64 => "unbound, dns64",
-            Self::Template => "dnsdist, template",
+            Self::Template | Self::FixedTemplate => "dnsdist, template",
             Self::CacheHit
             | Self::CacheMiss
             | Self::StreamMiss(..)
@@ -273,6 +283,7 @@ impl QueryPart {
                 | Self::Clients
                 | Self::Household
                 | Self::HouseholdMiss
+                | Self::Settings
         )
     }
 
@@ -283,6 +294,7 @@ impl QueryPart {
             Self::CacheMiss
                 | Self::StreamMiss(..)
                 | Self::HouseholdMiss
+                | Self::Settings
                 | Self::HomeMiss
                 | Self::Wildcard
         )
@@ -374,7 +386,7 @@ impl QueryPart {
         match self {
             _ if self.has_new_names() => (names::below_wildcard(9_999, 0), names::WILDCARD_ADDRESS),
             Self::Alias => (names::ALIAS.to_owned(), names::address(0)),
-            Self::Template => (names::owner(1), names::address(1)),
+            Self::Template | Self::FixedTemplate => (names::owner(1), names::address(1)),
             _ => names.sample(),
         }
     }

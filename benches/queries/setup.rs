@@ -40,7 +40,7 @@ impl QueryPart {
         // In these parts, every server has the feature.
         let needs_feature = matches!(
             self,
-            Self::HomeMiss | Self::HomeMix | Self::Dns64 | Self::Template
+            Self::HomeMiss | Self::HomeMix | Self::Dns64 | Self::Template | Self::FixedTemplate
         );
         let bare = (!needs_feature).then_some((PORTOLAN, None));
         for (name, feature) in bare.into_iter().chain(forwarders) {
@@ -97,7 +97,7 @@ impl QueryPart {
     /// Returns the number of answers that the forwarder `name` may cache.
     fn cache_size(self, name: &str, names: &NameSet, options: &Options) -> u32 {
         match (self, name) {
-            (Self::HouseholdMiss, _) => 0,
+            (Self::HouseholdMiss | Self::Settings, _) => 0,
             // These caches must not fill. dnsdist would then store nothing, and dnsmasq would
             // search its whole cache for expired names before each eviction.
             (Self::CacheMiss | Self::StreamMiss(..) | Self::HomeMiss, DNSDIST | DNSMASQ) => {
@@ -130,6 +130,10 @@ impl QueryPart {
             }
             Self::Dns64 => alike(&[PORTOLAN, UNBOUND], Some(ForwarderFeature::Dns64)),
             Self::Template => alike(&[PORTOLAN, DNSDIST], Some(ForwarderFeature::Template)),
+            Self::FixedTemplate => {
+                alike(&[PORTOLAN, DNSDIST], Some(ForwarderFeature::FixedTemplate))
+            }
+            Self::Settings => alike(&[PORTOLAN], Some(ForwarderFeature::ChosenUpstream)),
             Self::StreamMiss(..) | Self::Tls | Self::Https | Self::Handshake => {
                 alike(&[UNBOUND, DNSDIST], None)
             }

@@ -38,6 +38,10 @@ pub(crate) enum ForwarderFeature {
     Dns64,
     /// Addresses that are made from a part of the name.
     Template,
+    /// One address for all names that match a regular expression.
+    FixedTemplate,
+    /// An upstream that is chosen in the settings.
+    ChosenUpstream,
 }
 
 impl ForwarderFeature {
@@ -56,7 +60,8 @@ impl ForwarderFeature {
             Self::Household => "household",
             Self::Home => "home",
             Self::Dns64 => "dns64",
-            Self::Template => "template",
+            Self::Template | Self::FixedTemplate => "template",
+            Self::ChosenUpstream => "settings",
         }
     }
 
@@ -69,11 +74,16 @@ impl ForwarderFeature {
             Self::ForwardLines(count) => lines(count, |number| {
                 format!("forward {} 127.0.0.1:{upstream}", names::listed(number))
             }),
-            Self::ForwardBlocks(_) | Self::Home => String::new(),
+            Self::ForwardBlocks(_) | Self::Home | Self::ChosenUpstream => String::new(),
             Self::Dns64 => "dns64 {\n allow_ipv4\n}\n".to_owned(),
             Self::Template => format!(
                 "template IN A {ZONE} {{\n match ^host[0-9]*([0-9])[.]bench[.]example[.]org[.]$\n \
                  answer \"{{{{ .Name }}}} 60 IN A 10.0.0.{{{{ index .Match 1 }}}}\"\n}}\n"
+            ),
+            Self::FixedTemplate => format!(
+                "template IN A {ZONE} {{\n match ^host[0-9]+[.]\n \
+                 answer \"{{{{ .Name }}}} 60 IN A {}\"\n}}\n",
+                names::address(1)
             ),
             // The other servers block with NXDOMAIN too.
             Self::Blocklist(_) => {
@@ -162,6 +172,10 @@ impl ForwarderFeature {
                  return DNSAction.None\n\
                  end))\n"
                 .to_owned(),
+            Self::FixedTemplate => format!(
+                "addAction(RE2Rule('host[0-9]+[.].*'), SpoofAction('{}'))\n",
+                names::address(1)
+            ),
             _ => String::new(),
         }
     }

@@ -296,7 +296,9 @@ fn dnsdist(
     };
     let tls = match placement.encryption {
         None => String::new(),
-        Some(EncryptedTransport::Tls) => format!("addTLSLocal('{other}', 'cert.pem', 'key.pem')"),
+        Some(EncryptedTransport::Tls) => {
+            format!("addTLSLocal('{other}', 'cert.pem', 'key.pem', {{maxInFlight=1000}})")
+        }
         Some(EncryptedTransport::Https) => format!("addDOHLocal('{other}', 'cert.pem', 'key.pem')"),
         Some(EncryptedTransport::Quic) => bail!("Debian builds dnsdist without QUIC"),
     };
@@ -309,13 +311,8 @@ fn dnsdist(
         Some(UpstreamTransport::Tls) => verified,
         Some(UpstreamTransport::Https) => format!("{verified}, dohPath='/dns-query'"),
     };
-    // By default, ten threads share the connections to upstreams.
-    let threads = match placement.upstream_transport {
-        Some(_) => "setMaxTCPClientThreads(1)\nsetOutgoingDoHWorkerThreads(1)\n",
-        None => "",
-    };
     let configuration = format!(
-        "{DNSDIST_SETTINGS}{threads}setLocal('{address}')\n\
+        "{DNSDIST_SETTINGS}setLocal('{address}')\n\
          newServer{{address='127.0.0.1:{upstream}', {transport}, healthCheckMode='up'}}\n\
          {cache}{feature}{tls}"
     );
@@ -376,14 +373,16 @@ fn hickory(role: ServerRole<'_>, placement: ServerPlacement) -> anyhow::Result<S
 }
 
 /// The settings of dnsdist that all parts share. Like the other forwarders, it uses random ports
-/// and IDs. It reads datagrams in batches and keeps no recent queries, which is fastest. The
-/// security poll would contact PowerDNS's servers.
+/// and IDs. It reads datagrams in batches, keeps no recent queries, and has one thread for connections
+/// instead of ten, which is fastest. The security poll would contact PowerDNS's servers.
 const DNSDIST_SETTINGS: &str = "\
     setRandomizedOutgoingSockets(true)\n\
     setRandomizedIdsOverUDP(true)\n\
     setMaxUDPOutstanding(65535)\n\
     setUDPMultipleMessagesVectorSize(128)\n\
     setRingBuffersOptions({recordQueries=false, recordResponses=false})\n\
+    setMaxTCPClientThreads(1)\n\
+    setOutgoingDoHWorkerThreads(1)\n\
     setSecurityPollSuffix('')\n";
 
 const KNOT_WITHOUT_JOURNAL: &str = "  journal-content: none\n  zonefile-sync: -1\n";

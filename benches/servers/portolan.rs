@@ -148,6 +148,12 @@ pub(crate) fn start_portolan(
         }
         server.await_denial(&service_name(0, 0))?;
     }
+    if let (ServerRole::Forwarder(upstream, _), Some(ForwarderFeature::ChosenUpstream)) =
+        (role, placement.feature)
+    {
+        server.process.wait_for_line("Portolan-")?;
+        server.command(build, &format!("upstreams set 127.0.0.1:{upstream}"))?;
+    }
     if variant == PortolanVariant::CustomRecords {
         server.await_answer(&names::owner(0), names::address(0))?;
         server.command(
@@ -177,6 +183,10 @@ pub(super) fn forwarding_directives(
     let address = format!("127.0.0.1:{upstream}");
     let verification = format!("{{\n tls cert.pem\n tls_servername {ZONE}\n }}");
     let target = match placement.upstream_transport {
+        // Nothing listens at this port, so only the upstream of the settings can answer.
+        None if placement.feature == Some(ForwarderFeature::ChosenUpstream) => {
+            "127.0.0.1:9 {\n settings\n }".to_owned()
+        }
         None => address,
         Some(UpstreamTransport::Tcp) => format!("{address} {{\n force_tcp\n }}"),
         Some(UpstreamTransport::Tls) => format!("tls://{address} {verification}"),

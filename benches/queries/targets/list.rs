@@ -5,9 +5,9 @@ use super::ResourceLimit::{AtLeastPeer, AtMost, Ratio};
 use super::{QueryTargets, ResourceLimit, ResourceTargets};
 use crate::queries::part::Concurrency;
 use crate::queries::part::QueryPart::{
-    Alias, Blocklist, CacheHit, CacheMiss, Churn, Clients, Connections, Dns64, Few, Forwards,
-    HomeMiss, HomeMix, Household, HouseholdMiss, Https, Large, Latency, LoadBalance, Log, Many,
-    Nxdomain, QueryHistory, Quic, Rules, StreamMiss, Template, Tls, Wildcard, Zone,
+    Alias, Blocklist, CacheHit, CacheMiss, Churn, Clients, Connections, Dns64, Few, FixedTemplate,
+    Forwards, HomeMiss, HomeMix, Household, HouseholdMiss, Https, Large, Latency, LoadBalance, Log,
+    Many, Nxdomain, QueryHistory, Quic, Rules, Settings, StreamMiss, Template, Tls, Wildcard, Zone,
 };
 use crate::queries::resources::{
     ANSWER_COST, BYTES_PER_NAME, BYTES_PER_ZONE, DISK_PER_QUERY, LIST_MIB, MEMORY_PER_QUERY,
@@ -106,6 +106,8 @@ pub(super) const TARGETS: &[QueryTargets] = &[
     (LoadBalance, "loadbalance", PORTOLAN, &[Responses(1.0, KNOT)]),
     (Dns64, "dns64", "portolan, dns64", &[Responses(1.0, "unbound, dns64")]),
     (Template, "template", "portolan, template", &[Responses(1.0, "dnsdist, template")]),
+    (FixedTemplate, "template with one address", "portolan, template", &[Responses(1.0, "dnsdist, template")]),
+    (Settings, "upstream from the settings", "portolan, settings", &[Cost(1.02, PORTOLAN)]),
     (Latency, "local, at half load", PORTOLAN, &[P50(1.2, NSD), P50(0.5, COREDNS)]),
     (Churn, "local, 100 changes a second", "portolan, 100 changes/s", &[P99(1.5, PORTOLAN)]),
     (Many, "memory, 10,000 names", PORTOLAN, &[Memory(MAX_RESIDENT_MIB)]),
