@@ -152,7 +152,11 @@ pub(crate) fn start_portolan(
         (role, placement.feature)
     {
         server.process.wait_for_line("Portolan-")?;
-        server.command(build, &format!("upstreams set 127.0.0.1:{upstream}"))?;
+        // The upstream has only one zone, and refuses the query of the test.
+        server.command(
+            build,
+            &format!("upstreams set --force 127.0.0.1:{upstream}"),
+        )?;
     }
     if variant == PortolanVariant::CustomRecords {
         server.await_answer(&names::owner(0), names::address(0))?;
