@@ -141,6 +141,18 @@ pub(crate) fn start_portolan(
     );
     let command = command.arguments(&placement.log_redirection());
     let server = command.file("Corefile", &corefile).start()?;
+    add_settings(&server, build, role, placement, variant)?;
+    Ok(MeasuredServer { churn, ..server })
+}
+
+/// Runs the commands that a feature or a variant needs.
+fn add_settings(
+    server: &MeasuredServer,
+    build: &PortolanBuild,
+    role: ServerRole<'_>,
+    placement: ServerPlacement,
+    variant: PortolanVariant,
+) -> anyhow::Result<()> {
     if placement.feature == Some(ForwarderFeature::Household) {
         server.await_denial(&names::listed(0))?;
         for line in household_commands() {
@@ -169,7 +181,7 @@ pub(crate) fn start_portolan(
             &format!("record set *.wild.{ZONE} A {WILDCARD_ADDRESS}"),
         )?;
     }
-    Ok(MeasuredServer { churn, ..server })
+    Ok(())
 }
 
 /// Returns the directives of a forwarder, for Portolan or CoreDNS. `forward` comes last, so that
