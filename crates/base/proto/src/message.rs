@@ -13,7 +13,7 @@ use smallvec::SmallVec;
 pub use self::block::BlockSign;
 use crate::qname::name_length;
 use crate::query::{RawRecord, skip_name};
-use crate::scan::soa_minimum;
+use crate::scan::{effective_ttl, soa_minimum};
 use crate::{
     Class, Edns, ExtendedDnsError, Flags, HEADER_LEN, MAX_NAME, Name, OPTION_EDE,
     OPTION_TCP_KEEPALIVE, Qname, Rcode, Rtype,
@@ -233,7 +233,7 @@ impl Message {
                 rtype: raw.rtype,
                 class: raw.class,
                 // RFC 2181 §8: a TTL with the top bit set is zero.
-                ttl: if raw.ttl > 0x7fff_ffff { 0 } else { raw.ttl },
+                ttl: effective_ttl(raw.ttl),
             })
         })
     }
@@ -384,9 +384,7 @@ struct ScannedRecords {
 fn change_ttl(wire: &mut [u8], span: &RecordSpan, change: impl Fn(u32) -> u32) {
     let octets = wire.get_mut(usize::from(span.ttl_at)..);
     if let Some(octets) = octets.and_then(|tail| tail.first_chunk_mut::<4>()) {
-        let ttl = u32::from_be_bytes(*octets);
-        // RFC 2181 §8: a TTL with the top bit set is zero.
-        let ttl = if ttl > 0x7fff_ffff { 0 } else { ttl };
+        let ttl = effective_ttl(u32::from_be_bytes(*octets));
         *octets = change(ttl).to_be_bytes();
     }
 }

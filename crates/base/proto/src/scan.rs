@@ -12,7 +12,7 @@ pub struct ScannedRecord<'a> {
     pub section: Section,
     /// The record type.
     pub rtype: Rtype,
-    /// The TTL field, as it is written.
+    /// TTL in seconds; 0 where the top bit is set (RFC 2181 §8).
     pub ttl: u32,
     /// The record data. Names in it may be compressed.
     pub rdata: &'a [u8],
@@ -23,6 +23,11 @@ impl ScannedRecord<'_> {
     pub fn soa_minimum(&self) -> Option<u32> {
         soa_minimum(self.rtype, self.rdata)
     }
+}
+
+/// Returns the seconds that a TTL field stands for, which are 0 if its top bit is set (RFC 2181 §8).
+pub(crate) fn effective_ttl(field: u32) -> u32 {
+    if field > 0x7fff_ffff { 0 } else { field }
 }
 
 /// Returns the last field of `rdata` if it is that of a SOA record.
@@ -46,7 +51,7 @@ pub fn scan_records(message: &[u8]) -> impl Iterator<Item = ScannedRecord<'_>> {
         Some(ScannedRecord {
             section,
             rtype: record.rtype,
-            ttl: record.ttl,
+            ttl: effective_ttl(record.ttl),
             rdata: record.rdata,
         })
     })
@@ -68,6 +73,19 @@ pub(crate) fn record_sections(message: &[u8]) -> impl Iterator<Item = Section> +
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_ttl_with_its_top_bit_set_counts_as_zero() {
+        for (field, expected) in [(0x7fff_ffff_u32, 0x7fff_ffff), (0x8000_0001, 0)] {
+            let message = [
+                &b"\0\x07\x81\x80\0\x01\0\x01\0\0\0\0\x01a\0\0\x01\0\x01\xc0\x0c\0\x01\0\x01"[..],
+                &field.to_be_bytes(),
+                b"\0\x04\xc0\0\x02\x01",
+            ]
+            .concat();
+            assert_eq!(scan_records(&message).next().unwrap().ttl, expected);
+        }
+    }
 
     #[test]
     fn records_are_found_up_to_the_first_incomplete_one() {
