@@ -28,7 +28,7 @@ TIME_LIMIT_SECONDS = 120
 # Long enough for the periodic tasks of an idle server to run.
 IDLE_SECONDS = 11
 A, PTR, AAAA, HTTPS = 1, 12, 28, 65
-COMMANDS = ("health", "status", "block refresh")
+COMMANDS = ("health", "status", "block refresh", "record set nas.home.arpa 192.0.2.7", "reload")
 PAGES = ("/", "/services", "/containers", "/clients", "/queries", "/block", "/records", "/api/v1/status")
 
 
@@ -105,6 +105,7 @@ def use_home_configuration(lab: Lab) -> None:
         send_queries(server)
         for command in COMMANDS:
             run_command(lab, server, command)
+        run_command(lab, server, f"upstreams set 127.0.0.1:{lab.mocks.udp_port}")
         with serve(lab, "member", corefile, variables | {"CLUSTER_PORT": str(free_port())}):
             wait_until(lambda: mocks.HOST_ADDRESS.packed in ask(server, "member.home.arpa", A))
             time.sleep(IDLE_SECONDS)
