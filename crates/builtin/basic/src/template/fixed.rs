@@ -1,5 +1,5 @@
 //! Records in which only the owner depends on the query. Most templates have no others, and rendering and
-//! parsing them for each query would double its cost.
+//! parsing them for each query would be a large part of its cost.
 
 use portolan_proto::{Class, Qname, ReplyRecord};
 use portolan_zone::read_record;
